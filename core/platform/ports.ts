@@ -242,6 +242,13 @@ export interface Incoming<M> {
    * release.
    */
   fellBack?(): void;
+  /**
+   * Called at a server, before any message, if the stream is held after a hang of the process. A receiver that queues
+   * requests starts none while `mustWait` returns true. `nowMs` must have been read in this turn.
+   */
+  gated?(mustWait: (nowMs: number) => boolean): void;
+  /** Called when such a hold has ended, and the stream goes on. */
+  proceed?(): void;
   closed(error: Error | undefined): void;
 }
 

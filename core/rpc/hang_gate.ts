@@ -85,7 +85,7 @@ class HangGate {
   /**
    * Wraps a stream's handler so that its messages are held after a hang, and the stream is cancelled after a long one.
    * Its client then resends what it still waits for, under the same write IDs. A stream that seems idle is cancelled
-   * too: it may be paused, with old requests in its socket.
+   * too: it may be paused, with old requests in its socket. The hold includes the requests that the handler has queued.
    */
   #gatedStream<Q, A>(handler: StreamHandler<Q, A>): StreamHandler<Q, A> {
     return (replies, caller) => {
@@ -102,9 +102,12 @@ class HangGate {
         release(isStale) {
           const deliveries = held ?? [];
           held = undefined;
-          if (!isStale) return deliveries.forEach(pass);
-          isOver = true;
-          replies.cancel(new UnreachableError(HAS_HUNG));
+          if (isStale) {
+            isOver = true;
+            return replies.cancel(new UnreachableError(HAS_HUNG));
+          }
+          incoming.proceed?.();
+          deliveries.forEach(pass);
         },
       };
       const hold = () => {
@@ -113,6 +116,10 @@ class HangGate {
       };
       if (this.#checkForHang()) hold();
       this.#streams.add(hold);
+      incoming.gated?.((nowMs) => {
+        this.#watch.recentHang(nowMs);
+        return held !== undefined || isOver;
+      });
       return {
         message: (message) => pass(() => incoming.message(message)),
         ended: () => pass(() => incoming.ended?.()),

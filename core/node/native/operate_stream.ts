@@ -166,6 +166,8 @@ export class OperateStream implements Incoming<OperationBatch>, Runnable {
   /** When the stream's present backlog began. `#waitedMs` is when it last started an operation that had waited. */
   #backlogSinceMs = 0;
   #waitedMs = -Infinity;
+  /** Whether the process has hung, so that the queued operations may be stale. */
+  #mustWait: ((nowMs: number) => boolean) | undefined = undefined;
 
   constructor(
     private readonly executor: Pick<Executor, "read" | "write" | "transact">,
@@ -184,6 +186,14 @@ export class OperateStream implements Incoming<OperationBatch>, Runnable {
     this.#batches.push({ batch, arrivedMs });
     if (arrivedMs - this.#waitedMs > CAUGHT_UP_MS) this.#backlogSinceMs = arrivedMs;
     this.#begin(arrivedMs);
+  }
+
+  gated(mustWait: (nowMs: number) => boolean): void {
+    this.#mustWait = mustWait;
+  }
+
+  proceed(): void {
+    this.#begin();
   }
 
   takeTurn(): void {
@@ -240,6 +250,8 @@ export class OperateStream implements Incoming<OperationBatch>, Runnable {
   /** Starts as many operations as the limits allow. While any are left, no further message is read. */
   #begin(nowMs = this.clock.monotonicMs()): void {
     if (this.#beginning || this.#closed) return;
+    // The gate checks each message that it delivers, so only operations that have waited need a check here.
+    if (this.#paused && this.#mustWait?.(nowMs)) return;
     this.#beginning = true;
     try {
       while (this.#batches.length > 0 && this.#mayBegin(nowMs)) this.#beginNext(nowMs);

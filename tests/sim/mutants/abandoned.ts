@@ -166,5 +166,12 @@ export const ABANDONED_MUTANTS: readonly Mutant[] = [
       "release(false)",
       LANDS,
     ],
+    [
+      "abandoned: operations that wait within a stream start after a hang",
+      "hang_gate.ts",
+      "return held !== undefined || isOver;",
+      "return false;",
+      LANDS,
+    ],
   ]),
 ];

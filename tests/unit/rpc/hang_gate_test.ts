@@ -1,11 +1,13 @@
 /** A server on a simulated clock is paused while calls and messages reach it. */
 
 import { assertEquals } from "@std/assert";
+import type { Executor } from "../../../core/node/native/executor.ts";
+import { OperateStream } from "../../../core/node/native/operate_stream.ts";
 import type { KvError } from "../../../core/platform/errors.ts";
 import type { Transport } from "../../../core/platform/ports.ts";
 import { gatedListen } from "../../../core/rpc/hang_gate.ts";
 import { kv, routing } from "../../../core/rpc/messages.ts";
-import { PingReply, PutRequest, WriteReply } from "../../../proto/gen/kv/v1/kv.ts";
+import { Operation, OperationKind, PingReply, PutRequest, WriteReply } from "../../../proto/gen/kv/v1/kv.ts";
 import { SimClock } from "../../sim/world/clock.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { Scheduler, SimProcess } from "../../sim/world/scheduler.ts";
@@ -14,10 +16,14 @@ import { messageWith } from "./messages.ts";
 
 type Services = Parameters<Parameters<Transport["listen"]>[1]>[0];
 type Unary = (request: unknown, caller: undefined, call: { timeLeftMs(): number }) => unknown;
-type Stream = (replies: { cancel(): void }) => { message(message: unknown): void; closed(): void };
+type Stream = (replies: object) => { message(message: unknown): void; closed(): void };
 
-/** The handlers behind a gate, which the test calls as a transport would. */
-async function gatedServer() {
+/**
+ * The handlers behind a gate, which the test calls as a transport would.
+ *
+ * @param write if given, streams are real ones, and start their writes with it
+ */
+async function gatedServer(write?: Executor["write"]) {
   const random = new SeededRandom(1);
   const scheduler = new Scheduler(random);
   const process = new SimProcess(scheduler, "server");
@@ -28,7 +34,8 @@ async function gatedServer() {
     return Promise.resolve({ address, close: () => Promise.resolve() });
   };
   const ran: string[] = [];
-  await gatedListen(listen, new SimClock(process, random))("a:1", (services: Services) => {
+  const clock = new SimClock(process, random);
+  await gatedListen(listen, clock)("a:1", (services: Services) => {
     services.unary(kv.put, ({ ttlMs }) => {
       ran.push(`put ${ttlMs}`);
       return messageWith(WriteReply, {});
@@ -37,10 +44,10 @@ async function gatedServer() {
       ran.push("ping");
       return messageWith(PingReply, {});
     });
-    services.stream(kv.operate, () => ({
-      message: ({ lowestUnfinished }) => void ran.push(`batch ${lowestUnfinished}`),
-      closed() {},
-    }));
+    services.stream(kv.operate, (replies) => {
+      if (write !== undefined) return new OperateStream({ write } as Executor, clock, replies);
+      return { message: ({ lowestUnfinished }) => void ran.push(`batch ${lowestUnfinished}`), closed() {} };
+    });
   });
   const pass = async (ms: number) => {
     let isOver = false;
@@ -67,7 +74,8 @@ async function gatedServer() {
     },
     open() {
       const state = { isCancelled: false };
-      const incoming = (handlers.get(kv.operate.path) as Stream)({ cancel: () => state.isCancelled = true });
+      const replies = { send: () => true, pause() {}, resume() {}, cancel: () => state.isCancelled = true };
+      const incoming = (handlers.get(kv.operate.path) as Stream)(replies);
       return { state, incoming };
     },
   };
@@ -132,4 +140,22 @@ Deno.test("after a long hang, a stream that was paused delivers nothing old", as
   paused.incoming.message(batch(1));
   open().incoming.message(batch(2));
   assertEquals([ran, paused.state.isCancelled], [["batch 2"], true]);
+});
+
+Deno.test("operations that wait within a stream start after a short hang, and never after a long one", async () => {
+  const put = (id: number) => messageWith(Operation, { id, kind: OperationKind.PUT, key: Uint8Array.of(1) });
+  const operations = Array.from({ length: 2000 }, (_, i) => put(i + 1));
+  for (const hungMs of [1500, 4000]) {
+    const writers: Parameters<Executor["write"]>[1][] = [];
+    const { hang, open, pass } = await gatedServer((_, writer) => void writers.push(writer));
+    const { incoming, state } = open();
+    incoming.message({ ...batch(1), operations });
+    const before = writers.length;
+    await hang(hungMs);
+    for (const writer of writers.slice()) writer.done(1, 1, 1);
+    await pass(50);
+    assertEquals(writers.length, before, "nothing starts before the verdict");
+    await pass(500);
+    assertEquals([writers.length, state.isCancelled], hungMs === 4000 ? [before, true] : [2000, false]);
+  }
 });
