@@ -23,6 +23,8 @@ const BORROWED_SHARE = 0.5;
  * window. Otherwise a burst of 200 pipelines would fill it six times.
  */
 const OVERFILL_MAX = 1.5;
+/** The most stuck commands that are kept out of the window. Further ones stay in it, and so slow all connections. */
+export const STUCK_MAX = 16 * WINDOW_MIN;
 
 /**
  * The number of commands that a front end keeps in flight. Further ones stay unparsed, where they cost no CPU time and
@@ -30,11 +32,14 @@ const OVERFILL_MAX = 1.5;
  */
 export class Window {
   size = WINDOW_MIN;
+  /** The commands that wait for a slot that is down. They are no part of the other counts. stuck <= STUCK_MAX */
+  stuck = 0;
   /** The sum of the counts that the connections have reported. `#connections` is the number of those above 0. */
   #commands = 0;
   #connections = 0;
   /** The commands that have completed in the present round. A round ends when they would fill the window. */
   #completed = 0;
+  #completedEarlier = 0;
   #roundStartMs: number;
   /** Whether the window has been full in the present round, and in the one before. */
   #isFilled = false;
@@ -46,6 +51,16 @@ export class Window {
 
   constructor(private readonly clock: Pick<Clock, "monotonicMs">) {
     this.#roundStartMs = clock.monotonicMs();
+  }
+
+  /** The number of commands that have ever completed within the window. */
+  get completions(): number {
+    return this.#completedEarlier + this.#completed;
+  }
+
+  /** Whether many of the commands are in gathered pipelines, which contend for keys. */
+  get isContended(): boolean {
+    return this.#borrowedKeys >= BORROWED_SHARE * this.size;
   }
 
   /** Whether a connection with `count` commands in flight, of which it has reported `reported`, may start another. */
@@ -68,6 +83,22 @@ export class Window {
     if (this.#completed >= this.size) this.#endRound();
   }
 
+  /** Counts all that a connection has in the window as stuck instead. Returns false if there is no room for that. */
+  setAside(count: number): boolean {
+    if (this.stuck + count > STUCK_MAX) return false;
+    this.stuck += count;
+    this.#commands -= count;
+    this.#connections--;
+    // The length of this round says nothing about the cluster's speed.
+    this.#isFilled = false;
+    return true;
+  }
+
+  /** Forgets stuck commands that have ended. They count as no completions. */
+  release(count: number): void {
+    this.stuck -= count;
+  }
+
   /** Counts keys that a slot borrows for a pipeline. */
   borrowed(keys: number): void {
     this.#borrowedKeys += keys;
@@ -81,11 +112,12 @@ export class Window {
     this.#baseMs = this.size === WINDOW_MIN ? neededMs : Math.min(this.#baseMs, tookMs);
     const targetMs = Math.max(TARGET_MS, TARGET_FACTOR * this.#baseMs);
     const size = Math.floor(this.size * Math.min(GROWTH_MAX, targetMs / tookMs));
-    const sizeMax = this.#borrowedKeys >= BORROWED_SHARE * this.size ? WINDOW_MIN : WINDOW_MAX;
+    const sizeMax = this.isContended ? WINDOW_MIN : WINDOW_MAX;
     this.size = Math.max(WINDOW_MIN, Math.min(size, sizeMax));
     this.#borrowedKeys /= 2;
     this.#wasFilled = this.#isFilled;
     this.#isFilled = false;
+    this.#completedEarlier += this.#completed;
     this.#completed = 0;
     this.#roundStartMs = nowMs;
   }

@@ -16,6 +16,20 @@ export const OVERLOAD_MUTANTS: readonly Mutant[] = [
       IN_VAIN,
     ],
     [
+      "overload: commands at a slot that is down fill the window",
+      "frontend/in_flight.ts",
+      "isStuck && count > 0",
+      "false",
+      LOSES,
+    ],
+    [
+      "overload: commands in a slow cluster pass for stuck",
+      "frontend/stuck_watch.ts",
+      "completions > this.#completions",
+      "true",
+      IN_VAIN,
+    ],
+    [
       "overload: a reset connection keeps its backlog",
       "frontend/connection.ts",
       "this.#backlog.reset();",
@@ -39,7 +53,7 @@ export const OVERLOAD_MUTANTS: readonly Mutant[] = [
     [
       "overload: a client that has timed out keeps its share",
       "frontend/in_flight.ts",
-      "this.isProbing ? 1 : ",
+      "this.#isProbing || ",
       "",
       IN_VAIN,
     ],

@@ -1,15 +1,16 @@
 /** What a front end does when its clients send more than the cluster can run. */
 
 import { assert, assertEquals } from "@std/assert";
-import { Window, WINDOW_MIN } from "../../../core/frontend/window.ts";
+import { STUCK_MAX, Window, WINDOW_MIN } from "../../../core/frontend/window.ts";
 import {
   BUSY_MS_MAX,
   CONNECTION_REQUESTS,
   RunQueue,
   UNTIMED_REQUESTS,
 } from "../../../core/platform/run_queue.ts";
+import type { Stall } from "../../../core/router/backend.ts";
 import { TestClock } from "../fixtures/clock.ts";
-import { FrontWorld, settled } from "./front_world.ts";
+import { FrontWorld, settled, type TestLane } from "./front_world.ts";
 import { leave, scene, send } from "./scene.ts";
 
 const times = (count: number, line: string) => Array<string>(count).fill(line);
@@ -109,6 +110,93 @@ Deno.test("window: it does not grow for as long as pipelines are gathered", asyn
   assertEquals(world.frontEnd.window.size, WINDOW_MIN);
   await pass(4000);
   assert(world.frontEnd.window.size > WINDOW_MIN);
+});
+
+/** A front end whose commands take 10 ms, except that those on the key `down` wait with this cause until `recover`. */
+async function partialOutage(cause: Stall["cause"]) {
+  const { held, pipe, started, waiting, world } = await slowCluster();
+  const stuck: (() => void)[] = [];
+  const stalledLanes: TestLane[] = [];
+  let seen = 0;
+  return {
+    world,
+    pipe,
+    started,
+    waiting,
+    pipeToDown(count: number) {
+      // A connection starts many commands only once it has seen short replies.
+      world.held = undefined;
+      const client = pipe(64, "set warm v");
+      world.units.length -= 64;
+      world.held = held;
+      send(client, ...times(count, "set down v"));
+      const stall = { cause, sinceMs: world.clock.monotonicMs() };
+      stalledLanes.push(Object.assign(world.lanes.at(-1)!, { stall }));
+      return client;
+    },
+    async pass(ms: number) {
+      for (let step = 1; step <= ms / 10; step++) {
+        world.clock.advance(10);
+        for (const run of held.splice(0)) {
+          if (world.units[seen++]!.calls[0]![1] === "down") stuck.push(run);
+          else run();
+        }
+        await settled();
+        if (step % 10 === 0) stalledLanes.forEach(({ listener }) => listener.stalled!());
+      }
+    },
+    async recover() {
+      for (const lane of stalledLanes.splice(0)) Object.assign(lane, { stall: undefined });
+      for (const run of stuck.splice(0)) run();
+      await settled();
+    },
+  };
+}
+
+for (const [cause, connections] of [["outage", 3], ["outage", 300], ["queue", 3]] as const) {
+  Deno.test(`window: ${connections} pipelines that are stuck (${cause}) leave it to the others`, async () => {
+    const { pass, pipe, pipeToDown, started, waiting, world } = await partialOutage(cause);
+    for (let i = 0; i < connections; i++) pipeToDown(1000);
+    assert(started("down") >= 1.5 * WINDOW_MIN);
+    pipe(2000, "set well v");
+    pipe(2000, "set script v").receiver.closed(undefined);
+    await pass(2500);
+    assertEquals([started("well"), started("script")], [2000, 2000]);
+    assertEquals([waiting(), world.frontEnd.stats.shed], [0, 0]);
+  });
+}
+
+Deno.test("window: a stall of all commands makes no room in it", async () => {
+  const { pass, pipe, pipeToDown, started } = await partialOutage("queue");
+  for (let i = 0; i < 3; i++) pipeToDown(1000);
+  await pass(3000);
+  pipe(100, "set new v");
+  assertEquals(started("new"), 1);
+});
+
+Deno.test("window: stuck connections start no more, and their return does not size it", async () => {
+  const { pass, pipeToDown, recover, started, world } = await partialOutage("outage");
+  const { window } = world.frontEnd;
+  const clients = Array.from({ length: 20 }, () => pipeToDown(500));
+  await pass(500);
+  const before = started("down");
+  for (const client of clients) send(client, "set down v");
+  await pass(500);
+  assertEquals([started("down"), window.stuck], [before, before]);
+  await recover();
+  assertEquals([window.stuck, window.completions], [0, 0]);
+  assert(started("down") > before, "the connections go on");
+});
+
+Deno.test("window: only so many stuck commands leave it, and those of a closed connection are forgotten", async () => {
+  const { pass, pipeToDown, started, world: { frontEnd } } = await partialOutage("outage");
+  for (let i = 0; i < 30; i++) {
+    pipeToDown(1000);
+    await pass(300);
+  }
+  assert(started("down") < STUCK_MAX + 2 * WINDOW_MIN, `${started("down")} commands have started`);
+  for (const { link } of frontEnd.sessions.values()) link.kill();
+  assertEquals(frontEnd.window.stuck, 0);
 });
 
 Deno.test("reset: a client that closes after a long wait loses its share, until a reset would have come", async () => {
