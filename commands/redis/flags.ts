@@ -19,6 +19,7 @@ export const directiveFlags = [
   flag("cluster-enabled yes|no", "serve the clients of Redis Cluster too", { isRare: true }),
   flag("replica-announced yes|no", "no: the Redis port always reports the role master", { isRare: true }),
   flag("redis-version VERSION", "the version of Redis to report, such as 8.4", { isRare: true }),
+  flag("tcp-backlog N", "the most connections that wait to be accepted", { isRare: true }),
   flag("search-default-dialect 1|2", "the dialect of a search that names none", { isRare: true }),
   flag("search-compatibility WHOSE", "whose search module to follow: redis, valkey or auto", {
     isRare: true,

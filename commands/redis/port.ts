@@ -121,7 +121,7 @@ export interface PortSockets {
 }
 
 function sameSockets(options: SocketOptions): PortSockets {
-  const sockets = tcpSockets({ ...options, backlog: redisBacklog() });
+  const sockets = tcpSockets(options);
   const ignore = () => ({ data() {}, closed() {} });
   return {
     redis: sockets,
@@ -184,6 +184,7 @@ export class RedisPort {
     this.#sockets = socketsOf({
       ...this.#world,
       certificates: options.isPlain ? undefined : this.certificates,
+      backlog: this.#parameters.get("tcp-backlog"),
       keepaliveMs: () => 1000 * this.#parameters.get("tcp-keepalive"),
       handshakesMax: () => this.#parameters.get("maxclients"),
       refusal: encodeError("ERR max number of clients reached (the server is short of file descriptors)"),

@@ -56,12 +56,11 @@ export function isProtected({ conf, flags, password, config }: Plan): boolean {
  */
 export function serverSockets(
   plan: Plan,
-  given: SocketOptions,
+  options: SocketOptions,
   needsLogin: () => boolean | undefined,
 ): PortSockets {
   const { conf } = plan;
   const file = pathOf(plan, "unixsocket");
-  const options = { ...given, backlog: conf["tcp-backlog"] };
   const plain = tcpSockets({ ...options, certificates: undefined });
   const ports: [number, Sockets][] = conf["tls-port"] === 0
     ? [[conf.port, tcpSockets(options)]]
