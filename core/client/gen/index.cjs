@@ -15300,13 +15300,13 @@ var HEARTBEATS_PER_LEASE = 4;
 var CLOCK_DRIFT = 0.1;
 var SKEW_MS = 50;
 var LEASE_SHARE = 0.8;
-var HOLD_MS = 100;
 var SUCCESSOR_WAIT_MS = 80;
+var PROPOSAL_HOLD_MS = 20;
 var UNSERVED_WAIT_MS = 250;
+var OUTAGE_MS = 3e3;
 assert(LEASE_SHARE * (1 + CLOCK_DRIFT) <= 1 - CLOCK_DRIFT, "an owner's lease ends before its follower's");
 assert(LEASE_SHARE * HEARTBEATS_PER_LEASE > 2, "a lease survives a lost heartbeat");
-assert(SUCCESSOR_WAIT_MS < HOLD_MS, "the holds of a round outlast its wait for successors");
-assert(HOLD_MS < UNSERVED_WAIT_MS, "an operation outwaits a hand-over");
+assert(SUCCESSOR_WAIT_MS + PROPOSAL_HOLD_MS < UNSERVED_WAIT_MS, "an operation outwaits a prompt hand-over");
 var CUT_PATIENCE_MS = 5e3;
 
 // core/client/rollback_watch.ts
@@ -16216,11 +16216,11 @@ async function findCut({ clock, random, transport }, ring, holdMs, isPatient) {
   };
   let keys = 0;
   const seals = /* @__PURE__ */ new Set();
-  const release = async ([address, slots]) => {
+  const release = async ([address, slots], timeoutMs) => {
     const askedMs = clock.wallMs();
     const reply = await transport.call(address, databases.release, {
       id
-    }, SLACK_MS);
+    }, timeoutMs);
     const skewMs = skewOf(reply.wallMs ?? askedMs, askedMs, clock.wallMs());
     if (slots.includes(0)) time = {
       atMs: reply.wallMs ?? askedMs,
@@ -16251,12 +16251,12 @@ async function findCut({ clock, random, transport }, ring, holdMs, isPatient) {
   } catch (error) {
     await Promise.allSettled([
       ...nodes
-    ].map(release));
+    ].map((node) => release(node, SLACK_MS)));
     throw error;
   }
   await Promise.all([
     ...nodes
-  ].map(release));
+  ].map((node) => release(node, OUTAGE_MS)));
   const seal = seals.size === 1 ? [
     ...seals
   ][0] : void 0;
