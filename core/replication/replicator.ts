@@ -599,6 +599,8 @@ export class Rounds {
    * undefined if no batch is waiting.
    */
   #openedMs: number | undefined;
+  /** The owners whose writes the waiting batch holds off. */
+  readonly #held = new Set<SlotOwner>();
 
   constructor(private readonly clock: Clock) {}
 
@@ -617,26 +619,41 @@ export class Rounds {
       const isUrgentJoin = kind === ProposalKind.ADD && (!transferring || owner.joining === follower);
       return reason !== undefined || isUrgentJoin;
     });
-    if (urgent.length === changes.length) this.#openedMs = undefined;
+    const handOvers = changes.filter(({ kind }) => kind === ProposalKind.HAND_OVER);
+    this.#endNeedlessHolds(handOvers);
+    if (urgent.length === changes.length) this.#close();
     const mayBegin = this.isAnswered && nowMs >= this.#nextMs;
     if (urgent.length === changes.length || !(this.open || mayBegin)) return urgent;
     this.#openedMs ??= nowMs;
-    const waitedMs = nowMs - this.#openedMs;
-    const handOvers = changes.filter(({ kind }) => kind === ProposalKind.HAND_OVER);
-    for (const { owner, follower } of handOvers) {
-      if (!owner.held) owner.hold(follower.handOverWaitMs + PROPOSAL_HOLD_MS);
+    // No slot is held for longer because another one is slow.
+    const waitMs = Math.min(...handOvers.map(({ follower }) => follower.handOverWaitMs));
+    for (const { owner } of handOvers) {
+      if (!owner.held) owner.hold(waitMs + PROPOSAL_HOLD_MS);
+      this.#held.add(owner);
     }
     const late = handOvers.filter(({ owner, follower }) => !isComplete(owner, follower));
-    if (late.length > 0 && waitedMs < SUCCESSOR_WAIT_MS) return urgent;
-    // The others go ahead. A slot whose time is up resumes its writes, and gets more time at its next attempt.
-    const overdue = late.filter(({ follower }) => waitedMs >= follower.handOverWaitMs);
-    for (const { owner, follower } of overdue) {
+    if (late.length > 0 && nowMs < this.#openedMs + waitMs) return urgent;
+    // The round goes ahead without them, and their writes resume.
+    for (const { owner, follower } of late) {
       follower.missedHandOver(nowMs);
       owner.endHold();
     }
-    if (overdue.length === late.length) this.#openedMs = undefined;
+    this.#close();
     this.#nextMs = nowMs + ROUND_MS;
     return changes.filter((change) => !late.includes(change));
+  }
+
+  /** Lets writes resume in the slots whose hand-overs are no longer due. */
+  #endNeedlessHolds(handOvers: readonly OwnedChange[]): void {
+    for (const owner of this.#held.difference(new Set(handOvers.map(({ owner }) => owner)))) {
+      this.#held.delete(owner);
+      owner.endHold();
+    }
+  }
+
+  #close(): void {
+    this.#openedMs = undefined;
+    this.#held.clear();
   }
 }
 

@@ -138,6 +138,19 @@ export const SICK_MUTANTS: readonly Mutant[] = [
     "this.handOverWaitMs",
     "a busy slot with a distant replica never moves",
   ]]),
+  ...mutantsOf("core", { test: "tests/unit/replication/progress_test.ts", filter: "rounds" }, [[
+    "straggler: a hold outlives its hand-over",
+    "replication/replicator.ts",
+    "    this.#endNeedlessHolds(handOvers);",
+    "",
+    "writes wait for over a second in vain",
+  ], [
+    "straggler: the slowest hand-over holds all others",
+    "replication/replicator.ts",
+    "Math.min(...handOvers",
+    "Math.max(...handOvers",
+    "slots with prompt replicas pause for over a second",
+  ]]),
   ...mutantsOf("core", { test: STRAGGLERS, filter: "two slow disks" }, [[
     "straggler: every slot must be able to do without a slow disk",
     "master/stragglers/disk.ts",

@@ -491,20 +491,25 @@ Deno.test("rounds: a round waits for the slots that are held, as long as there a
   clock.advance(100);
   assertEquals([rounds.due([handOver, superfluous], false), rounds.open], [[superfluous], false]);
 
-  // One that is complete goes without one that is not. That one has twice the time now.
+  // One that is complete goes without one that is not.
   const complete = change(2, ProposalKind.HAND_OVER);
   complete.follower.ackedLsn = 0;
   clock.advance(1000);
   assertEquals([rounds.due([handOver, complete], false), rounds.open], [[], true]);
   clock.advance(80);
-  assertEquals([rounds.due([handOver, complete], false), rounds.open], [[complete], true]);
-  assertEquals(handOver.owner.held, true);
-  clock.advance(80);
+  assertEquals([rounds.due([handOver, complete], false), rounds.open], [[complete], false]);
+
+  // After those two attempts, it gets four times as long if it is alone.
+  clock.advance(1000);
+  rounds.due([handOver], false);
+  clock.advance(319);
+  assertEquals([rounds.due([handOver], false), rounds.open, handOver.owner.held], [[], true, true]);
+  clock.advance(1);
   assertEquals([rounds.due([handOver], false), rounds.open, handOver.owner.held], [[], false, false]);
 
   // Or it goes out of sync meanwhile, and there is nothing to wait for.
   clock.advance(1000);
   assertEquals([rounds.due([handOver], false), rounds.open], [[], true]);
-  assertEquals([rounds.due([], false), rounds.open], [[], false]);
+  assertEquals([rounds.due([], false), rounds.open, handOver.owner.held], [[], false, false]);
   await engine.close();
 });
