@@ -35,6 +35,8 @@ export class InFlight {
 
   /** Whether another command may start, given the size of the connection's unread replies. */
   hasRoom(unreadBytes: number): boolean {
+    // No limit applies to the first command, and most connections have no second one.
+    if (this.count === 0) return true;
     return this.count < this.#countMax && this.bytes < IN_FLIGHT_BYTES_MAX &&
       this.#window.hasRoom(this.count, this.#reported) && this.expected.hasRoom(this.count, unreadBytes);
   }
