@@ -1,9 +1,10 @@
 /** Three machines with a password: kv in each layout, and Redis with a Sentinel on each machine. */
 
+import { setTimeout as sleep } from "node:timers/promises";
 import { REDIS_PORT } from "../../../commands/redis/address.ts";
 import { splitAddress } from "../../../core/platform/address.ts";
 import { Connection } from "../../differential/resp.ts";
-import { Peers, type PeersLayout } from "../../e2e/harness/peers.ts";
+import { Peers, type PeersLayout, type Status } from "../../e2e/harness/peers.ts";
 import { REFERENCE_REDIS } from "../../runner/tools.ts";
 import { DURABLE, MASTER_NAME, reports, runServer } from "../stores/redis.ts";
 import type { Target } from "./load.ts";
@@ -14,15 +15,19 @@ const SENTINEL_PORT = 26379;
 const DOWN_AFTER_MS = 5000;
 /** kv's default, which the harness would raise. */
 const TIMEOUT_MS = 5000;
+/** Longer than the pause between two attempts at a hand-over. */
+const SETTLED_MS = 2500;
 
 export interface Fleet {
   readonly machines: readonly Machine[];
   /** The primary's Redis port. */
   readonly target: Target;
-  /** A machine that is neither the primary nor ZooKeeper's leader. In a sharded kv it owns slots too. */
+  /** A machine that is neither the primary nor ZooKeeper's leader. In a multi-slot kv it owns slots too. */
   readonly follower: Machine;
   /** For each slot, a number that grows by one with each change of its primary. */
   epochs(): Promise<number[]>;
+  /** What the masters have logged. Only kv has it. */
+  decisions?(): string[];
   /** Starts `kv redis` beside the clients. Only kv has it. */
   startProxy?(): Promise<Target>;
 }
@@ -32,7 +37,8 @@ type Start = (parts: AsyncDisposableStack, directory: string, machines: readonly
 function kv(layout: PeersLayout): Start {
   return async (parts, directory, machines) => {
     const peers = parts.use(await Peers.prepare(machines, { directory, timeoutMs: TIMEOUT_MS, ...layout }));
-    const primary = peers.owners(await peers.start())[0]!;
+    await peers.start();
+    const primary = peers.owners(await settled(peers))[0]!;
     const leader = await peers.zooKeeperLeader();
     return {
       machines,
@@ -42,12 +48,25 @@ function kv(layout: PeersLayout): Start {
         const address = await parts.use(peers.startProxy()).ready("redis");
         return { ...splitAddress(address), password: peers.password };
       },
-      async epochs() {
-        const slots = (await peers.whole()).servers.flatMap(({ reply }) => reply?.slots ?? []);
-        return slots.sort((a, b) => a.slot - b.slot).map(({ epoch }) => epoch);
-      },
+      epochs: async () => epochsOf(await peers.whole()),
+      decisions: () => peers.machines.flatMap(({ log }) => log.match(/^.* master: .*$/gm) ?? []).sort(),
     };
   };
+}
+
+function epochsOf({ servers }: Status): number[] {
+  const slots = servers.flatMap(({ reply }) => reply?.slots ?? []);
+  return slots.sort((a, b) => a.slot - b.slot).map(({ epoch }) => epoch);
+}
+
+/** Waits until no slot moves. A new cluster is healthy before its first owner has handed the slots over. */
+async function settled(peers: Peers<Machine>): Promise<Status> {
+  for (let before = await peers.whole();;) {
+    await sleep(SETTLED_MS);
+    const after = await peers.whole();
+    if (epochsOf(after).join() === epochsOf(before).join()) return after;
+    before = after;
+  }
 }
 
 const redis: Start = async (parts, directory, machines) => {

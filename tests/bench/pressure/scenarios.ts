@@ -127,6 +127,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await overload(fleet, seconds);
     await throttles.disposeAsync();
     const changes = (await fleet.epochs()).map((epoch, slot) => epoch - before[slot]!);
+    if (changes.some((change) => change > 0)) console.error(fleet.decisions?.().join("\n") ?? "");
     return { "changes of primary under overload, at a quarter of the CPU time": Math.max(...changes) };
   },
 };
