@@ -173,15 +173,17 @@ class Run {
   async #finishTransactions(): Promise<void> {
     const { cluster } = this;
     const { transactions, calls, clients } = cluster;
-    if (transactions === undefined || !cluster.slots.every((slot) => mustBeWritable(cluster, slot))) return;
+    // A node may find a bad sector of a slot's last replica only now, after the faults have stopped.
+    const hasLostSlot = () => !cluster.slots.every((slot) => mustBeWritable(cluster, slot));
+    if (transactions === undefined || hasLostSlot()) return;
     const programs = clients.map(({ program }) => program);
     if (!await this.#until(() => !calls.isWaiting(programs), RECOVERY_MS_MAX)) {
-      return this.#late("a transaction had no reply");
+      return hasLostSlot() ? undefined : this.#late("a transaction had no reply");
     }
     if (!await this.#until(() => !cluster.isFrontEndWriting, 4 * RECOVERY_MS_MAX)) {
-      return this.#late("a front end still wrote");
+      return hasLostSlot() ? undefined : this.#late("a front end still wrote");
     }
-    if (!await this.#untilKeysAreHome()) return;
+    if (hasLostSlot() || !await this.#untilKeysAreHome()) return;
     const caches = programs.map((program) => program && transactions.caching.untilFresh(program));
     await this.#complete(Promise.all(caches), "a client still cached a stale value");
     await this.#complete(transactions.finish(programs[0]!), "transactions still failed");
