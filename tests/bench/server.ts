@@ -130,7 +130,7 @@ async function failover(): Promise<void> {
 }
 
 async function archive(): Promise<void> {
-  for (const [layout, msn] of [["single slot", 1], ["sharded", 137]] as const) {
+  for (const [layout, msn] of [["single slot", 1], ["137 slots", 137]] as const) {
     for (let run = 0; run < runs; run++) {
       const plain = await writeToPeers({ msn, seconds, hasArchive: false });
       const archived = await writeToPeers({ msn, seconds, hasArchive: true });

@@ -27,7 +27,7 @@ const TWO_NODES = { data: 2, standbys: 0, frontEnd: "node" } as const;
 function versioned(version: { readonly program?: string }): Store[] {
   return [
     kv("kv-single", "kv, single slot", { ...ONE_NODE, msn: 1, ...version }),
-    kv("kv2", "kv, sharded", { ...ONE_NODE, ...version }),
+    kv("kv2", "kv, 137 slots", { ...ONE_NODE, ...version }),
     kv("kv-nodes", "kv, 2 data nodes", { ...TWO_NODES, ...version }),
     kvInOneProcess("server", version),
     kvInOneProcess("up", version),

@@ -59,7 +59,7 @@ export async function kvStore(layout: Layout, route: Route): Promise<Store> {
   await using scratch = await TempDirectory.make();
   await javaCommand(scratch.path);
   return {
-    title: `kv${layout === "sharded" ? ", sharded" : ""}, ${route}`,
+    title: `kv${layout === "sharded" ? ", 137 slots" : ""}, ${route}`,
     async start(parts, directory, network) {
       const hosts = network && ["db1", "db2", "db3"].map((name) => network.addHost(name));
       const options = { directory, msn: MSN_OF[layout], timeoutMs: SETTINGS.timeoutMs.default };

@@ -23,7 +23,7 @@ const CACHE_MIB = { perMinute: 2, min: 2, max: 16 };
 const WAIT_MS_MAX = 5000;
 /** A shorter run shows its trends without a verdict, since its log and its buffers are still filling up. */
 const TREND_MINUTES_MIN = 30;
-const NODES = { "single slot": { data: 1, standbys: 1 }, "sharded": { data: 2, standbys: 0 } };
+const NODES = { "single slot": { data: 1, standbys: 1 }, "137 slots": { data: 2, standbys: 0 } };
 const SAMPLE_MS = 5000;
 /** One sample in this many also has the servers' memory, and is printed. */
 const SAMPLES_PER_LINE = 12;
@@ -75,7 +75,7 @@ export async function soak(minutes: number): Promise<Finding[]> {
     }
     return findings.map((finding) => ({ ...finding, what: `${layout}: ${finding.what}` }));
   };
-  return (await Promise.all([run("single slot"), run("sharded")])).flat();
+  return (await Promise.all([run("single slot"), run("137 slots")])).flat();
 }
 
 async function* soakLayout(layout: Layout, minutes: number, stop: AbortSignal): AsyncGenerator<Finding> {

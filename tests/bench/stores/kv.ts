@@ -17,7 +17,7 @@ import { KEYS, loadOf, type RunningStore, type Store, VALUE } from "./store.ts";
 export interface Shape {
   readonly data: number;
   readonly standbys: number;
-  /** 1 for a single slot. Default: sharded. */
+  /** 1 for a single slot. Default: 137. */
   readonly msn?: number;
   /** Where the Redis front end runs: in the first data node, or as `kv redis`. */
   readonly frontEnd?: "node" | "apart";
@@ -27,7 +27,7 @@ export interface Shape {
   readonly program?: string;
 }
 
-export const LAYOUTS = { "single slot": { msn: 1 }, "sharded": {} } as const;
+export const LAYOUTS = { "single slot": { msn: 1 }, "137 slots": {} } as const;
 export type Layout = keyof typeof LAYOUTS;
 
 /** The servers of a cluster. */

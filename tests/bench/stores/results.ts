@@ -113,7 +113,15 @@ export class Results {
         ]];
       })
     );
-    const head = ["single slot", "share", "sharded", "share", "baseline", "which is", "Redis, no sync"];
+    const head = [
+      "single slot",
+      "× baseline",
+      "137 slots",
+      "× baseline",
+      "baseline",
+      "which is",
+      "Redis, no sync",
+    ];
     return table(["per second", ...head], rows, 1);
   }
 
@@ -141,7 +149,7 @@ export class Results {
     const head = [
       ...stores.map((store) => this.titles.get(store)!),
       ...shared.map((store) =>
-        `${this.titles.get(store)}: share of ${stores.includes(otherOf(store)) ? "other" : "baseline"}`
+        `${this.titles.get(store)}: × ${stores.includes(otherOf(store)) ? "other" : "baseline"}`
       ),
     ];
     return table([group.title, ...head], rows, 1);
