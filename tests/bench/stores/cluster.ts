@@ -133,7 +133,7 @@ function kvStore(name: string, title: string, start: typeof startShards): Store 
 
 export const CLUSTER_STORES: readonly Store[] = [
   kvStore("kv-shards", `kv, ${SHARDS} shards`, startShards),
-  kvStore("kv-one-slot", "kv, one slot", startOneSlot),
+  kvStore("kv-one-slot", "kv, single slot", startOneSlot),
   kvStore("kv-shards-plain", `kv, ${SHARDS} shards, Redis port`, starterOfSharded({ shards: SHARDS })),
   kvStore("kv-slots-plain", `kv, ${MSN_OF.sharded} slots`, starterOfSharded({ msn: MSN_OF.sharded })),
   ...WITH_WAITAOF.map((product) =>
