@@ -6,7 +6,7 @@ import { Histogram } from "../platform/metrics.ts";
 import { EXTENDED_MS_MAX } from "../platform/own_time.ts";
 import type { Cancel, Clock } from "../platform/ports.ts";
 import { RunQueue } from "../platform/run_queue.ts";
-import { HEARTBEATS_PER_LEASE, PROPOSAL_HOLD_MS, SUCCESSOR_WAIT_MS } from "../platform/timing.ts";
+import { HEARTBEATS_PER_LEASE, PROPOSAL_HOLD_MS } from "../platform/timing.ts";
 import { inMicrotask } from "../platform/microtask.ts";
 import { Comparison } from "./comparison.ts";
 import type { Election } from "./election.ts";
