@@ -1,4 +1,4 @@
-/** Debian's Sidekiq, Celery and RQ, unchanged and with their default options, while data nodes are killed. */
+/** Debian's Sidekiq, Celery and RQ, unchanged, while data nodes are killed. Only Sidekiq has an option, its timeout. */
 
 import { assert, assertEquals } from "@std/assert";
 import { KvProcess } from "../harness/process.ts";

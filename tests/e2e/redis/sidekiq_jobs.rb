@@ -1,7 +1,15 @@
-# Jobs of Sidekiq with its default options. As a program, it adds jobs, waits for them, and prints what rounds.py does.
+# Jobs of Sidekiq. As a program, it adds jobs, waits for them, and prints what rounds.py does.
 
 require "sidekiq"
 require "sidekiq/api"
+
+# A client must wait longer than `kv redis`, which the harness gives a minute. After its default of 5 s, Sidekiq would
+# send a command again, and lose the job that the first attempt has popped.
+Sidekiq.redis = { network_timeout: 120 }
+# Its warnings would push the errors out of the output that a failed test prints.
+Redis.silence_deprecations = true
+Sidekiq.logger.level = :warn
+LAST_JOBS_SECONDS = 150
 
 class Echo
   include Sidekiq::Worker
@@ -29,7 +37,11 @@ if $PROGRAM_NAME == __FILE__
       puts "round Sidekiq"
       break if stopping
     end
-    sleep 0.1 until Sidekiq.redis { |redis| redis.scard("done") } == added.size
+    deadline = Time.now + LAST_JOBS_SECONDS
+    until (missing = added - Sidekiq.redis { |redis| redis.smembers("done") }).empty?
+      raise "these jobs have not run: #{missing}" if Time.now > deadline
+      sleep 0.1
+    end
     stats = Sidekiq::Stats.new
     left = [stats.enqueued, stats.scheduled_size, stats.retry_size, stats.failed]
     raise "jobs are left: #{left}" unless left.all?(&:zero?)
