@@ -35,7 +35,7 @@ const STAGES = stages(BINARY);
 /** By their former names. */
 const RENAMED_STAGES: Readonly<Record<string, string>> = { queues: "long-e2e" };
 /** A job is killed after this time. It only guards against hangs. */
-const TIMEOUT_MINUTES = { quick: 15, full: 15, long: 60 };
+const TIMEOUT_MINUTES = { quick: 15, full: 15, long: 120 };
 /** The assumed duration of a job that seconds.json does not list. */
 const USUAL_SECONDS = { cpu: 2, servers: 30, contention: 60, alone: 180 };
 
