@@ -4,6 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { existsSync } from "node:fs";
 import { basename } from "node:path";
 import { Connection } from "./connection.ts";
+import { Searcher } from "./searcher.ts";
 import {
   DATABASES,
   describeServer,
@@ -72,6 +73,7 @@ async function upgrade(
   const before = await describeServer(redis);
   const jobs = stack.use(new Jobs(peers, proxy, "upgrade"));
   const counter = stack.use(new Counter(stack.use(await connect(proxy, peers))));
+  const searcher = stack.use(new Searcher(stack.use(await connect(proxy, peers)), before.searches));
   await jobs.served();
 
   const restart = async (machine: Peer) => {
@@ -104,6 +106,7 @@ async function upgrade(
     await peers.whole();
     await jobs.served();
     assertEquals(counter.failures, []);
+    assertEquals(searcher.failures, []);
   });
 
   await step("the upgraded cluster fails over, and an empty machine replaces the owner", async () => {
@@ -113,7 +116,9 @@ async function upgrade(
     Deno.removeSync(victim!.directory, { recursive: true });
     await restart(victim!);
     await counter[Symbol.asyncDispose]();
+    await searcher[Symbol.asyncDispose]();
     assertEquals(counter.failures, []);
+    assertEquals(searcher.failures, []);
   });
 
   await step("after a restart of all, every job and every earlier key is there", async () => {
