@@ -87,7 +87,6 @@ const LOADS: Readonly<Record<string, Job["load"]>> = {
   "tests/e2e/long/clients_test.ts": "contention",
   "tests/e2e/long/machines_test.ts": "contention",
   "tests/e2e/long/members_test.ts": "contention",
-  "tests/e2e/long/peers_chaos_test.ts": "contention",
   "tests/e2e/long/runbook_test.ts": "contention",
   "tests/e2e/long/scaling_test.ts": "contention",
   "tests/e2e/long/shard_ports_test.ts": "contention",
@@ -95,6 +94,7 @@ const LOADS: Readonly<Record<string, Job["load"]>> = {
   "tests/e2e/chaos_test.ts": "alone",
   "tests/e2e/long/busy_machine_test.ts": "alone",
   "tests/e2e/long/large_failover_test.ts": "alone",
+  "tests/e2e/long/peers_chaos_test.ts": "alone",
 };
 
 export function stages(binary: Binary = "packed", nowMs = Date.now()): Stage[] {
