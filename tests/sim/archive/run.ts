@@ -151,6 +151,11 @@ async function sealAndReopen(
 /** A copy never writes, even while production is idle and the copy contains all its cuts. */
 async function startCopy(scene: Scene, load: Load): Promise<void> {
   if (scene.random.chance(0.5)) await scene.finish(load.stop());
+  // Until then, nothing tells a copy from production's own restart.
+  await scene.until(
+    "the log goes on after an archiver's orderly stop",
+    () => ![...scene.bucket.headers.values()].at(-1)!.cut?.isLast,
+  );
   await scene.startSite("staging", scene.production.image());
   await scene.pass(2 * scene.limits.stillMs);
   expectNoWrites(scene, "staging");

@@ -39,6 +39,24 @@ Deno.test("a copy of an idle cluster stays out, also while production restarts o
   expectNoWrites(scene, "staging");
 });
 
+Deno.test("a copy that starts first after an orderly stop takes the archive, and every moment stays", async () => {
+  const { scene, production, put } = await archived({ limits: NO_UPKEEP });
+  await put("key", "production");
+  const before = await scene.mark();
+  await scene.finish(production.activeMaster.program!.stopArchiver());
+  for (const machine of production.servers) machine.kill("process");
+  const copy = await scene.startSite("staging", production.image());
+  await put("key", "staging", copy);
+  const after = await scene.mark(copy);
+  await production.start();
+  await scene.until("production is refused", () => production.status!.isRefused);
+  const moments = await audit(scene);
+  assertEquals(
+    [before, after].map(({ number }) => moments.get(number)!.get("0 key")!.value),
+    ["production", "staging"],
+  );
+});
+
 Deno.test("old disks that have counted up to the same epochs and positions are refused, until a take-over", async () => {
   const { scene, production, bucket, put, restart } = await archived({ limits: NO_UPKEEP });
   const image = production.image();
