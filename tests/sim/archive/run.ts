@@ -151,7 +151,7 @@ async function sealAndReopen(
 /** A copy never writes, even while production is idle and the copy contains all its cuts. */
 async function startCopy(scene: Scene, load: Load): Promise<void> {
   if (scene.random.chance(0.5)) await scene.finish(load.stop());
-  // Until then, nothing tells a copy from production's own restart.
+  // A copy that starts directly after an archiver's orderly stop looks like production's own restart, and may write.
   await scene.until(
     "the log goes on after an archiver's orderly stop",
     () => ![...scene.bucket.headers.values()].at(-1)!.cut?.isLast,
