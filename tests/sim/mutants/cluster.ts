@@ -276,6 +276,8 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
     find: "if (entry.epoch !== epoch || entry.isrSeq !== isrSeq) return",
     replace: "if (entry.epoch !== epoch) return",
     why: "a follower enters the in-sync set after the owner stopped waiting for it",
+    test: "tests/unit/master/proposals_test.ts",
+    filter: "stale proposals change nothing",
   },
   {
     name: "a follower enters the in-sync set at the known commit LSN",
