@@ -297,7 +297,7 @@ export class OperateStream implements Incoming<OperationBatch>, Runnable {
       this.#begun++;
       const command = commandOf(operation.kind);
       const untilMs = operation.timeLeftMs === 0 ? Infinity : arrivedMs + operation.timeLeftMs;
-      const reply = new PendingReply(this, operation.id, command, arrivedMs, untilMs);
+      const reply = new PendingOperation(this, operation.id, command, arrivedMs, untilMs);
       this.#inFlight++;
       if (command === undefined) {
         reply.failed(
@@ -325,7 +325,7 @@ export class OperateStream implements Incoming<OperationBatch>, Runnable {
     operation: Operation,
     batchId: string,
     lowestUnfinished: number,
-    reply: PendingReply,
+    reply: PendingOperation,
   ): void {
     const { key, value, sequence, retry, ttlMs } = operation;
     try {
@@ -353,7 +353,7 @@ export class OperateStream implements Incoming<OperationBatch>, Runnable {
     operation: Operation,
     batchId: string,
     lowestUnfinished: number,
-    reply: PendingReply,
+    reply: PendingOperation,
   ): Promise<void> {
     const { key, sequence, retry } = operation;
     let result: TxnReply;
@@ -422,7 +422,7 @@ function transactionOf({ value, condition, ttlMs }: Operation, { access }: Trans
 }
 
 /** Turns the result of an operation into its reply. */
-class PendingReply implements Writer, Reader {
+class PendingOperation implements Writer, Reader {
   constructor(
     private readonly stream: OperateStream,
     private readonly id: number,

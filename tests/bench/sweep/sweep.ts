@@ -9,7 +9,7 @@ import { encode, Pipeline } from "./pipeline.ts";
 import { CHANNEL, SETUP, type Shape, SHAPES } from "./shapes.ts";
 
 /** Times are those of kv's turns. Redis needs no warm-up, and does several times as much in a turn. */
-export interface Pace {
+export interface SweepTimes {
   readonly rounds: number;
   readonly seconds: number;
   readonly warmSeconds: number;
@@ -79,12 +79,12 @@ class SweptServer extends LoneServer {
 }
 
 /** The median cost for each server. They take turns, so that a change in the machine's speed affects both. */
-async function measure(servers: readonly SweptServer[], shape: Shape, pace: Pace): Promise<Cost[]> {
+async function measure(servers: readonly SweptServer[], shape: Shape, times: SweepTimes): Promise<Cost[]> {
   const turns = servers.map((): Cost[] => []);
-  for (const server of servers) await server.warm(shape, pace.warmSeconds);
-  for (let round = 0; round < pace.rounds; round++) {
+  for (const server of servers) await server.warm(shape, times.warmSeconds);
+  for (let round = 0; round < times.rounds; round++) {
     for (const [i, server] of servers.entries()) {
-      turns[i]!.push(await server.turn(shape, pace.seconds * (server.store.isKv ? 1 : REDIS_TURN_SHARE)));
+      turns[i]!.push(await server.turn(shape, times.seconds * (server.store.isKv ? 1 : REDIS_TURN_SHARE)));
     }
   }
   return turns.map((costs) => ({
@@ -98,7 +98,7 @@ export async function sweep(
   parts: AsyncDisposableStack,
   stores: readonly Store[],
   names: RegExp,
-  pace: Pace,
+  times: SweepTimes,
 ): Promise<string> {
   const shapes = SHAPES.filter(({ name }) => names.test(name));
   if (shapes.length === 0) {
@@ -110,13 +110,13 @@ export async function sweep(
     using client = new Pipeline(server.port);
     await client.call(...SETUP);
     for (const shape of FIRST_WARM_UP.shapes) {
-      await server.warm(shape, FIRST_WARM_UP.factor * pace.warmSeconds);
+      await server.warm(shape, FIRST_WARM_UP.factor * times.warmSeconds);
     }
   }
   const rows = [];
   for (const shape of shapes) {
     console.error(`${rows.length + 1} of ${shapes.length}: ${shape.name}`);
-    const [own, other] = await measure(servers, shape, pace) as [Cost, Cost];
+    const [own, other] = await measure(servers, shape, times) as [Cost, Cost];
     const ratio = own.us / other.us;
     rows.push({
       ratio,
