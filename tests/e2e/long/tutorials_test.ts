@@ -1,6 +1,7 @@
 /** Types the commands of the README and the tutorials into one bash, and compares what they print with the pages. */
 
 import { assertEquals, assertMatch } from "@std/assert";
+import { builtPackage, NPM_INSTALL, output } from "../harness/package.ts";
 import { kvProgram, settles, TempDirectory } from "../harness/process.ts";
 import { needs } from "../../runner/tools.ts";
 
@@ -31,8 +32,8 @@ function stepsOf(text: string): Step[] {
 }
 
 /** Leaves out what differs from run to run: ZooKeeper's leader, and the last columns of the status. */
-function comparable(output: string): string {
-  return output
+function comparable(printed: string): string {
+  return printed
     .replace(/server \d leads/, "a server leads")
     .replaceAll(/\S+ +\d+ (s|min) +\d+\.\d+\.\d+$/gm, "")
     .replaceAll(/ +/g, " ")
@@ -86,11 +87,11 @@ class Terminal implements AsyncDisposable {
 
 /** Types the steps of a tutorial, and compares their output. */
 async function follow(terminal: Terminal, text: string): Promise<void> {
-  for (const { command, output } of stepsOf(text)) {
+  for (const { command, output: expected } of stepsOf(text)) {
     const check = async () =>
       assertEquals(
         comparable(await terminal.run(command)),
-        comparable(output),
+        comparable(expected),
         `${command}\n${terminal.errors()}`,
       );
     await (IS_REPEATED.test(command) ? settles(command, check) : check());
@@ -103,6 +104,30 @@ async function beside(terminal: Terminal, command: string, use: () => Promise<vo
   await settles(command, async () => assertMatch(await terminal.run("cat server.log"), /^ready redis/m));
   await use();
   await terminal.run("kill $(jobs -p); wait");
+}
+
+/** Runs the README's two programs against a server on the default ports. */
+async function runPrograms(terminal: Terminal, readme: string): Promise<void> {
+  const [queue, client] = blocksOf(readme, "js");
+  const project = `${(await terminal.run("pwd")).trim()}/project`;
+  Deno.mkdirSync(project);
+  Deno.writeTextFileSync(`${project}/queue.mjs`, queue!);
+  Deno.writeTextFileSync(`${project}/client.mjs`, client!);
+  // The terminal has no network. install_test.ts covers the installation of the client from git.
+  await output([...NPM_INSTALL, "--prefix", project, "bullmq", "ioredis", await builtPackage()], project);
+
+  // The worker runs until it is stopped.
+  await terminal.run("node project/queue.mjs > queue.log 2>&1 &");
+  await settles(
+    "the worker has run the job",
+    async () => assertEquals(await terminal.run("cat queue.log"), "sending to ada@example.com\n"),
+  );
+  assertEquals(
+    await terminal.run("timeout 60 node project/client.mjs; echo $?"),
+    "1\n0\n",
+    terminal.errors(),
+  );
+  assertEquals(JSON.parse(await terminal.run("command redis-cli get copy")), { name: "Ada" });
 }
 
 async function followReadme(terminal: Terminal): Promise<void> {
@@ -132,6 +157,8 @@ async function followReadme(terminal: Terminal): Promise<void> {
     else await succeeds(line === "bin/kv shell" ? `echo put a 1 | ${line}` : line);
   }
 
+  await beside(terminal, server!.command, () => runPrograms(terminal, readme));
+
   const [prepare, archiving] = linesWith("--archive");
   await succeeds(prepare!);
   await beside(terminal, archiving!, async () => {
@@ -147,8 +174,7 @@ async function followAgentTutorial(terminal: Terminal): Promise<void> {
   await follow(terminal, read("commands/manual/tutorial-queue.md").split("## 3.")[0]!);
   const cwd = (await terminal.run("pwd")).trim();
   // The terminal has no network.
-  const install = await new Deno.Command("sh", { args: ["-c", blocksOf(text, "sh")[0]!], cwd }).output();
-  assertEquals(install.code, 0, new TextDecoder().decode(install.stderr));
+  await output(["sh", "-c", blocksOf(text, "sh")[0]!], cwd);
   Deno.writeTextFileSync(`${cwd}/agent.mjs`, blocksOf(text, "js")[0]!);
   await follow(terminal, text);
 }
