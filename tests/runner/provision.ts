@@ -45,7 +45,8 @@ export function provision(jobs: readonly Runnable[]): ToolName[] {
 function install(packages: readonly string[]): void {
   const log = Deno.makeTempFileSync({ prefix: "kv-apt-", suffix: ".log" });
   console.error(`test: installing ${packages.join(" ")} with apt-get (once); its output is in ${log}`);
-  // With this run level the packages start no services. The timeout is for another apt, as at boot.
+  // With this run level the packages start no services, except under systemd. The timeout is for another apt, as at
+  // boot.
   const apt = "LC_ALL=C DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get -qq -o DPkg::Lock::Timeout=300";
   const logged = (script: string, words: readonly string[]) =>
     shell(`exec >>"$1" 2>&1; shift; ${script}`, log, ...words);
@@ -55,18 +56,27 @@ function install(packages: readonly string[]): void {
   // Only the packages that this run has added, with their dependencies. The machine's own services stay as they are.
   const added = Deno.readTextFileSync(log).matchAll(/^Selecting previously unselected package (\S+)\.\s*$/gm);
   if (!logged(DISABLE_SERVICES, Array.from(added, (match) => match[1]!))) {
-    console.error(`test: a service that was installed may start at the next boot: see ${log}`);
+    console.error(`test: a service that was installed may be running, or start at the next boot: see ${log}`);
   }
 }
 
-/** A script that keeps the services of the given packages from starting at boot, where a Redis would take kv's port. */
+/**
+ * A script that stops the services of the given packages, and keeps them from starting at boot. A Redis would take
+ * kv's port.
+ */
 const DISABLE_SERVICES = `
 code=0
 for package; do
   for file in $(dpkg -L "$package"); do
     case $file in
       /etc/init.d/*) update-rc.d "\${file##*/}" disable || code=1 ;;
-      */systemd/system/*.service) rm -f "/etc/systemd/system/multi-user.target.wants/\${file##*/}" || code=1 ;;
+      */systemd/system/*@.service) ;;
+      */systemd/system/*.service)
+        rm -f "/etc/systemd/system/multi-user.target.wants/\${file##*/}" || code=1
+        if [ -d /run/systemd/system ]; then
+          systemctl stop "\${file##*/}" || code=1
+        fi
+        ;;
     esac
   done
 done
