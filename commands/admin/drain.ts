@@ -4,7 +4,7 @@ import { switchTo } from "./primary.ts";
 import { confirmed, untilDone, untilMoved } from "./steps.ts";
 import { type Context, ExitCode, printOutcome } from "../framework/command.ts";
 import type { Io } from "../framework/io.ts";
-import { portBeside, redisPortBeside } from "../server/machine.ts";
+import { portBeside, redisPortBeside } from "../../core/platform/server_ports.ts";
 import type { Client, ClusterStatus } from "../../core/client/api.ts";
 import { type Member, memberNamed, viewOf } from "../../core/health/cluster_view.ts";
 import { VOTERS_MIN } from "../../core/membership/voters.ts";

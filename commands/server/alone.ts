@@ -1,7 +1,7 @@
 /** A lone server: the embedded coordinator, and kv's own ports on loopback unless it has been a member. */
 
 import { basename } from "node:path";
-import { portBeside } from "./machine.ts";
+import { portBeside } from "../../core/platform/server_ports.ts";
 import type { Machine } from "../../core/server/machine.ts";
 import { formerPorts, forward } from "./peers/former_ports.ts";
 import type { Plan } from "./plan.ts";

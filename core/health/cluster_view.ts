@@ -4,6 +4,7 @@ import type { Client, ServerStatus } from "../client/api.ts";
 import { joinAddress, splitAddress } from "../platform/address.ts";
 import { known } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
+import { redisPortBeside } from "../platform/server_ports.ts";
 import {
   addressOf,
   type NodeRef,
@@ -213,15 +214,10 @@ export function memberNamed(ring: Ring, text: string): Member {
   throw new KvError("invalid", `the cluster has no node "${text}". Its nodes are: ${names}`);
 }
 
-/**
- * The distance from a machine's Redis port to its node's port. `kv server` keeps the distance that the defaults have.
- */
-const NODE_PORT_ABOVE_REDIS = 9666 - 6379;
-
 /** The Redis address that a machine of `kv server --peers` has if its node has this address. */
 export function redisAddressBeside(node: string): string {
   const { host, port } = splitAddress(node);
-  return joinAddress({ host, port: port - NODE_PORT_ABOVE_REDIS });
+  return joinAddress({ host, port: redisPortBeside(port, "node") });
 }
 
 const RANGE = /^(\d+)(?:\.\.(\d+))?$/;

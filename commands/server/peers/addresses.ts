@@ -1,6 +1,6 @@
 /** Converts between a machine's names: its Redis address in `--peers`, its node's address, and its line in ZooKeeper's list. */
 
-import { portBeside, redisPortBeside } from "../machine.ts";
+import { portBeside, redisPortBeside } from "../../../core/platform/server_ports.ts";
 import { type EnsembleMember, serverOf } from "../../zookeeper/configuration.ts";
 import { freeId } from "../../../core/membership/voters.ts";
 import { VOTER_ID_MAX } from "../../../core/membership/zookeeper.ts";

@@ -9,7 +9,7 @@ import { displaceVoter } from "./election_port.ts";
 import { JavaProcess } from "./java_process.ts";
 import { probePort } from "./port_probe.ts";
 import { VoterLists } from "./voter_lists.ts";
-import { portBeside, redisPortBeside } from "../machine.ts";
+import { portBeside, redisPortBeside } from "../../../core/platform/server_ports.ts";
 import type { Plan } from "../plan.ts";
 import { newKeyPair, selfIssuer, signCertificate } from "../../cert/sign.ts";
 import { type ServerWorld, zookeeper } from "../../process/world.ts";

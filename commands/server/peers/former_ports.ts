@@ -1,11 +1,12 @@
 /** Keeps kv's own ports where they were when a machine becomes a lone server, for `kv redis` and the other machines. */
 
 import { connect, createServer, type Socket } from "node:net";
-import { portBeside } from "../machine.ts";
+import { portBeside } from "../../../core/platform/server_ports.ts";
 import type { Plan } from "../plan.ts";
 import { boundHost } from "../../../core/frontend/config/values.ts";
 import { isLoopback, joinAddress, splitAddress } from "../../../core/platform/address.ts";
 import type { Address, Cancel } from "../../../core/platform/ports.ts";
+import { isAdmitted } from "../../../core/rpc/listening.ts";
 import { bindBriefly, listenError } from "../../../core/rpc/port_trial.ts";
 import type { Listening, Machine } from "../../../core/server/machine.ts";
 
@@ -54,10 +55,16 @@ export function forward(from: Address, { address: to }: Listening): Cancel {
   if (splitAddress(from).port === 0 || collides(to, from)) return () => {};
   const sockets = new Set<Socket>();
   const server = createServer((near) => {
+    if (!isAdmitted(near, "other")) return;
     const far = connect(splitAddress(to));
+    if (!isAdmitted(far, "other")) return void near.destroy();
     for (const [source, target] of [[near, far], [far, near]] as const) {
       sockets.add(source);
-      source.on("error", () => target.destroy()).once("close", () => sockets.delete(source));
+      source.on("error", () => target.destroy());
+      source.once("close", () => {
+        sockets.delete(source);
+        target.destroySoon();
+      });
       source.setNoDelay().pipe(target);
     }
   });

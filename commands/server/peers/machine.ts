@@ -5,7 +5,7 @@ import { addressBeside, listedVotersOf, type Peers } from "./addresses.ts";
 import { JavaZooKeeper } from "./ensemble.ts";
 import { memoryWarning } from "./memory.ts";
 import { checkFounding } from "../founding.ts";
-import { portBeside } from "../machine.ts";
+import { portBeside } from "../../../core/platform/server_ports.ts";
 import type { Plan } from "../plan.ts";
 import type { Coordination, Machine } from "../../../core/server/machine.ts";
 import type { Started } from "../../../core/server/started.ts";

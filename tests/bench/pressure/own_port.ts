@@ -1,7 +1,7 @@
 /** Clients that put keys at kv's own port: kv's client, and unary calls of a stock gRPC client. */
 
 import { Client, credentials, Metadata } from "@grpc/grpc-js";
-import { portBeside } from "../../../commands/server/machine.ts";
+import { portBeside } from "../../../core/platform/server_ports.ts";
 import { connect } from "../../../core/client/connect.ts";
 import { tokenOfPassword } from "../../../core/platform/password.ts";
 import { guarded } from "../../../core/rpc/credentials.ts";

@@ -3,7 +3,7 @@
 import { eventually, KvProcess, runKv, type RunResult } from "./process.ts";
 import { ownHost } from "./servers.ts";
 import { REDIS_PORT } from "../../../commands/redis/address.ts";
-import { portBeside } from "../../../commands/server/machine.ts";
+import { portBeside } from "../../../core/platform/server_ports.ts";
 import type { ServerStatus } from "../../../core/client/api.ts";
 import type { Health } from "../../../core/health/health.ts";
 import { ZooKeeperServer } from "../../../commands/zookeeper/server.ts";
@@ -246,6 +246,11 @@ export class Peers<P extends Place = Place> implements AsyncDisposable {
   async zooKeepersAgree(): Promise<boolean> {
     const reports = await Promise.all(this.machines.map((machine) => this.#zooKeeperOf(machine).ask("mntr")));
     return reports.every((report) => /^zk_digest_mismatches_count\s+0$/m.test(report));
+  }
+
+  /** The process of each machine's ZooKeeper. */
+  zooKeeperIds(): (number | undefined)[] {
+    return this.machines.map((machine) => this.#zooKeeperOf(machine).process?.pid);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
