@@ -4,6 +4,7 @@ import { ExitCode, loadFailure } from "./commands/framework/command.ts";
 import { type Io, systemIo } from "./commands/framework/io.ts";
 import { hideSecrets } from "./commands/framework/process_list.ts";
 import { messageOf } from "./core/platform/errors.ts";
+import { tryToContain } from "./core/platform/uncaught.ts";
 
 /**
  * Loads the program and its libraries inside a `try`. If one were missing at a static import, Deno would exit with 1,
@@ -29,7 +30,10 @@ ${error instanceof Error ? error.stack : "(no stack)"}`);
     Deno.exit(ExitCode.bug);
   };
   addEventListener("unhandledrejection", ({ reason }) => end(reason));
-  addEventListener("error", ({ error, message }) => end(error ?? message));
+  addEventListener("error", (event) => {
+    if (tryToContain(event.error)) event.preventDefault();
+    else end(event.error ?? event.message);
+  });
 }
 
 if (import.meta.main) {

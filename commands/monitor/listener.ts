@@ -1,15 +1,18 @@
 /** An HTTP or HTTPS listener that reloads its certificate in place, and that no silent client can hold open. */
 
 import http from "node:http";
-import https from "node:https";
 import type { AddressInfo, Socket } from "node:net";
 import type { HttpReply, HttpRequest } from "../../core/console/http.ts";
 import { joinAddress, splitAddress } from "../../core/platform/address.ts";
 import type { Certificates } from "../../core/platform/certificates.ts";
+import { known } from "../../core/platform/assert.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import type { Address, Cancel } from "../../core/platform/ports.ts";
 import { stderrLog, systemClock } from "../../core/platform/system.ts";
+import { contained } from "../../core/rpc/containment.ts";
+import { type HandshakeLimits, Handshakes, type TlsPolicy } from "../../core/rpc/handshakes.ts";
 import { isAdmitted, keepAccepting } from "../../core/rpc/listening.ts";
+import { PacedInput } from "../../core/rpc/paced_input.ts";
 
 /**
  * How long a connection may take to deliver a request, from its start or from the last reply. After that it is closed.
@@ -22,6 +25,23 @@ const DRAIN_MS = 500;
  * byte is escaped.
  */
 const LIMITS = { maxHeaderSize: 32 * 1024 };
+/**
+ * A connection is closed when more of its requests than this wait for their replies. The runtime starts all that a
+ * client pipelines, and keeps their replies until the client reads them.
+ */
+export const PIPELINED_MAX = 128;
+
+const TLS_POLICY: TlsPolicy = {
+  clientCertificate: "none",
+  ALPNProtocols: ["http/1.1"],
+  minVersion: "TLSv1.2",
+};
+/** The timeout of the first request covers the handshake, and file descriptors bound the pending ones. */
+const HANDSHAKE_LIMITS: HandshakeLimits = {
+  perHostMax: () => Infinity,
+  silentMs: undefined,
+  timeoutMs: REQUEST_TIMEOUT_MS,
+};
 
 /**
  * The headers of every reply. A page may load only this server's own files, and can neither parse strings as markup nor
@@ -38,11 +58,29 @@ const HEADERS = {
   "referrer-policy": "no-referrer",
 };
 
+/** The number of each socket's requests whose replies have not been sent. */
+const unanswered = new WeakMap<Socket, number>();
+
+/** Enforces `PIPELINED_MAX`. The runtime makes a response for every request, also for those that it answers itself. */
+class CountedResponse extends http.ServerResponse {
+  constructor(...args: ConstructorParameters<typeof http.ServerResponse>) {
+    super(...args);
+    const { socket } = this.req;
+    const add = (change: number) => unanswered.set(socket, (unanswered.get(socket) ?? 0) + change);
+    add(1);
+    this.once("finish", () => add(-1));
+    if (unanswered.get(socket)! > PIPELINED_MAX) socket.destroy();
+  }
+}
+
 export class HttpListener {
-  readonly #server: http.Server | https.Server;
+  readonly #server: http.Server;
+  readonly #world = { clock: systemClock, log: stderrLog("info", "http") };
+  /** The runtime's own listener for connections, which starts HTTP on a socket. */
+  readonly #startHttp: (socket: Socket) => void;
+  readonly #handshakes: Handshakes | undefined;
   /** Every open TCP connection, with the timer that closes it. The key is the client's address. */
   readonly #connections = new Map<string, { readonly socket: Socket; cancelTimeout: Cancel }>();
-  readonly #stopReloading: Cancel;
   #stopWatching: Cancel | undefined;
 
   /** Creates a listener that answers each request with `reply`, which must not reject. */
@@ -52,11 +90,19 @@ export class HttpListener {
   ) {
     const serve = (request: http.IncomingMessage, response: http.ServerResponse) =>
       void this.#serve(request, response);
-    const identity = () => ({ cert: certificates?.pems.cert, key: certificates?.pems.key });
-    const secure = certificates && https.createServer({ ...LIMITS, ...identity() }, serve);
-    this.#server = secure ?? http.createServer(LIMITS, serve);
-    this.#server.on("connection", (socket: Socket) => this.#track(socket));
-    this.#stopReloading = certificates?.onChange(() => secure?.setSecureContext(identity())) ?? (() => {});
+    const ServerResponse = CountedResponse as typeof http.ServerResponse;
+    this.#server = http.createServer({ ...LIMITS, ServerResponse }, serve);
+    const [startHttp] = this.#server.listeners("connection");
+    this.#startHttp = known(startHttp, "the HTTP server's listener for connections").bind(this.#server);
+    this.#server.removeAllListeners("connection").on("connection", (socket: Socket) => this.#accept(socket));
+    this.#handshakes = certificates &&
+      new Handshakes(
+        certificates,
+        this.#world,
+        (socket) => this.#enter(socket),
+        () => TLS_POLICY,
+        HANDSHAKE_LIMITS,
+      );
   }
 
   /** The listener's URL. It is valid only after {@link listen}. */
@@ -73,11 +119,11 @@ export class HttpListener {
       });
       this.#server.listen(splitAddress(address), resolve);
     });
-    this.#stopWatching = keepAccepting(this.#server, stderrLog("info", "http"));
+    this.#stopWatching = keepAccepting(this.#server, this.#world.log);
   }
 
   async close(): Promise<void> {
-    this.#stopReloading();
+    this.#handshakes?.close();
     this.#stopWatching?.();
     const cancel = systemClock.after(
       DRAIN_MS,
@@ -87,7 +133,7 @@ export class HttpListener {
     cancel();
   }
 
-  #track(socket: Socket): void {
+  #accept(socket: Socket): void {
     if (!isAdmitted(socket, "other")) return;
     const key = clientOf(socket);
     const connection = { socket, cancelTimeout: closeLater(socket) };
@@ -96,9 +142,29 @@ export class HttpListener {
       connection.cancelTimeout();
       if (this.#connections.get(key) === connection) this.#connections.delete(key);
     });
+    if (this.#handshakes === undefined) this.#enter(socket);
+    else this.#handshakes.add(socket);
+  }
+
+  /** Starts HTTP on a socket, and passes its input to the parser. */
+  #enter(socket: Socket): void {
+    // Unless the handle seems taken, the parser reads it natively, and nothing could pace it.
+    Object.assign(Reflect.get(socket, "_handle") ?? {}, { _consumed: true });
+    contained(socket, this.#world, this.#startHttp)(socket);
+    const [listener] = socket.listeners("data");
+    if (listener === undefined) return;
+    const parse = contained(socket, this.#world, listener.bind(socket));
+    const input = new PacedInput(socket, systemClock);
+    socket.removeAllListeners("data").on("data", (chunk: Buffer<ArrayBuffer>) => {
+      // After an error, the parser may already serve another connection.
+      if (socket.destroyed) return;
+      parse(chunk);
+      input.count(chunk.length);
+    });
   }
 
   async #serve(request: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
+    if (request.socket.destroyed) return;
     const key = clientOf(request.socket);
     this.#connections.get(key)?.cancelTimeout();
     const { method = "", socket: { localAddress = "" } } = request;

@@ -41,9 +41,7 @@ export class BufferBudget {
       while (this.#bytes > this.bytesMax) {
         const [slowest] = this.#held.keys();
         this.#set(slowest!, 0);
-        // gRPC clients report this code as RESOURCE_EXHAUSTED.
-        (slowest as Partial<ServerHttp2Stream>).close?.(constants.NGHTTP2_ENHANCE_YOUR_CALM);
-        slowest!.destroy();
+        evict(slowest!);
       }
     };
   }
@@ -57,6 +55,12 @@ export class BufferBudget {
   }
 }
 
+function evict(holder: Holder): void {
+  // gRPC clients report this code as RESOURCE_EXHAUSTED.
+  (holder as Partial<ServerHttp2Stream>).close?.(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+  holder.destroy();
+}
+
 /** The memory budget for requests of which only a part has arrived. */
 export const partialRequests: BufferBudget = new BufferBudget(128 << 20);
 /** The memory budget for replies that wait for their client to read. */
@@ -64,10 +68,11 @@ export const unsentReplies: BufferBudget = new BufferBudget(256 << 20);
 
 /**
  * Counts what a gRPC stream buffers against the memory budgets for partial requests and for unsent replies. grpc-js
- * does not report what it buffers, so this follows the stream's traffic.
+ * does not report what it buffers, so this follows the stream's traffic. The stream is closed if its requests take more
+ * than `requestBytesMax`.
  */
-export function trackGrpcBuffers(stream: ServerHttp2Stream): void {
-  trackPartialRequests(stream);
+export function trackGrpcBuffers(stream: ServerHttp2Stream, requestBytesMax: number): void {
+  trackPartialRequests(stream, requestBytesMax);
   const write = stream.write.bind(stream);
   let report: ((bytes: number) => void) | undefined;
   // grpc-js writes one message at a time.
@@ -82,7 +87,7 @@ export function trackGrpcBuffers(stream: ServerHttp2Stream): void {
   }) as typeof stream.write;
 }
 
-function trackPartialRequests(stream: ServerHttp2Stream): void {
+function trackPartialRequests(stream: ServerHttp2Stream, bytesMax: number): void {
   const report = partialRequests.track(stream);
   let bytes = 0;
   let chunks = 0;
@@ -112,6 +117,8 @@ function trackPartialRequests(stream: ServerHttp2Stream): void {
       chunks = 0;
       length = 0;
     }
-    report(keptBytes + bytes + chunks * CHUNK_OVERHEAD_BYTES);
+    const heldBytes = keptBytes + bytes + chunks * CHUNK_OVERHEAD_BYTES;
+    if (heldBytes > bytesMax) evict(stream);
+    else report(heldBytes);
   });
 }

@@ -27,7 +27,8 @@ const TIMEOUT_SHARE = 1 / 4;
 export interface IntakeSession {
   /** The timeout of its latest call, or Infinity. */
   readonly timeoutMs: number;
-  parse(bytes: Buffer): void;
+  /** Parses input, in which the calls of these streams begin. */
+  parse(bytes: Buffer, streamIds: readonly number[]): void;
   /** Refuses all calls that it has not parsed yet, at almost no cost for each. */
   refuseFurtherCalls(): void;
 }

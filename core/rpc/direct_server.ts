@@ -9,6 +9,7 @@ import { errorToDetail, shortened } from "./errors.ts";
 import { FramedSocket } from "./framed_socket.ts";
 import { Frame } from "./frames.ts";
 import { asBuffer, MESSAGE_BYTES_MAX } from "./messages.ts";
+import { PacedInput } from "./paced_input.ts";
 import type { ServerWire, WireListener } from "./wire.ts";
 import { ErrorDetail } from "../../proto/gen/kv/v1/kv.ts";
 
@@ -36,6 +37,9 @@ export class DirectServer extends FramedSocket implements ServerWire {
     super(socket, clock, partialRequests.track(socket));
     this.#reportUnsent = unsentReplies.track(socket);
     socket.on("drain", () => this.#reportUnsent(0));
+    // Frames take turns by their time, but nothing parses the input of a stream that has ended.
+    const discarded = new PacedInput(socket, clock);
+    socket.on("data", (chunk: Buffer) => this.isDiscarding && discarded.count(chunk.length));
     socket.once("close", () => this.#close(new UnreachableError("the client has disconnected")));
   }
 

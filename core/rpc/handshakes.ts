@@ -7,6 +7,7 @@ import { problemOfClient, VERSION_1_ADVICE } from "../platform/certificates/veri
 import { messageOf } from "../platform/errors.ts";
 import type { Cancel, World } from "../platform/ports.ts";
 import { TLS_HANDSHAKE_TIMEOUT_MS } from "./messages.ts";
+import { controlTlsInput, startTls } from "./tls_input.ts";
 
 /**
  * The most handshakes that run at once. Each takes milliseconds of CPU time, and leases must not lapse when all clients
@@ -174,6 +175,7 @@ export class Handshakes {
     };
     return tls.createServer(options)
       .on("secureConnection", (socket) => {
+        controlTlsInput(socket);
         this.#ended(socket.remoteAddress, socket.remotePort);
         if (this.#admits(socket, pems.ca, clientCertificate)) this.done(socket);
         else socket.destroy();
@@ -232,7 +234,7 @@ export class Handshakes {
     handshake.release = release;
     // Otherwise the library notices only at its timeout that a client has hung up.
     handshake.socket.allowHalfOpen = false;
-    this.#server.emit("connection", handshake.socket);
+    startTls(this.#server, handshake.socket, this.world);
   }
 
   /** Forgets a handshake that has finished, or whose connection has closed, and frees its place. */

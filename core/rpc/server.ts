@@ -29,6 +29,7 @@ import {
   MEMBER,
   type Method,
   type Outgoing,
+  type Replies,
   type Services,
   type StreamHandler,
   type UnaryHandler,
@@ -245,7 +246,7 @@ export class RpcServer implements Services {
   /** Starts to accept connections at the address. All methods must be bound before. */
   async listen(address: Address): Promise<Listener> {
     const connections = await acceptConnections(address, {
-      grpc: http2Entrance(this.#grpc, this.options.clock, {
+      grpc: http2Entrance(this.#grpc, this.options, {
         isUser: (header) => this.#isUser(header),
         isStreaming: (path) => this.#streamHandlers.has(path),
       }),
@@ -327,7 +328,7 @@ export class RpcServer implements Services {
    * Serves the calls that arrive over a line, a direct stream that carries them. Each gets the same checks as one by
    * gRPC.
    */
-  #serveLine(replies: Outgoing<LineReply>, origin: Origin): Incoming<LineCall> {
+  #serveLine(replies: Replies<LineReply>, origin: Origin): Incoming<LineCall> {
     const nothing = new Uint8Array(0);
     replies.send({ number: 0, reply: nothing });
     const message = ({ number, path, request }: LineCall) => {
@@ -338,9 +339,9 @@ export class RpcServer implements Services {
       const serve = this.#lineCalls.get(path);
       if (serve === undefined) fail(unknownMethod(this.#address));
       const ended = serve?.({ ...origin, request, timeoutMs: Infinity, reply, fail });
-      promise.then((reply) => replies.send(reply)).finally(ended);
+      promise.then((reply) => replies.send(reply) || replies.pause()).finally(ended);
     };
-    return { message, closed() {} };
+    return { message, drained: () => replies.resume(), closed() {} };
   }
 
   #serveDirect(socket: Socket): void {

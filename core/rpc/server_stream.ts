@@ -109,8 +109,9 @@ export class ServerStream<Q, A> implements Replies<A> {
     return more;
   }
 
+  /** Stops reading requests. A stream that has ended reads on, to notice that its client has gone. */
   pause(): void {
-    this.wire.pause();
+    if (this.#open && !this.#ended) this.wire.pause();
   }
 
   resume(): void {

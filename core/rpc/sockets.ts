@@ -5,7 +5,6 @@ import { connect as connectTls } from "node:tls";
 import { joinAddress, splitAddress } from "../platform/address.ts";
 import { checkServerName, SERVER_NAME, type ServerCertificates } from "../platform/certificates.ts";
 import { verifiedServer } from "../platform/certificates/verification.ts";
-import { afterPolling } from "../platform/polling.ts";
 import type { Address, Clock, Listener } from "../platform/ports.ts";
 import type { ByteReceiver, ByteStream, Sockets } from "../platform/sockets.ts";
 import { BacklogMarker } from "./backlog_marker.ts";
@@ -13,19 +12,12 @@ import { DRAIN_TIMEOUT_MS, isSocketFile, listenAt } from "./connections.ts";
 import { Handshakes, type TlsPolicy } from "./handshakes.ts";
 import { isAdmitted, keepAccepting } from "./listening.ts";
 import type { TransportOptions } from "./options.ts";
+import { PacedInput } from "./paced_input.ts";
 
 /** The idle time before TCP keepalive probes, which find peers whose machine has gone. */
 export const KEEPALIVE_MS = 60_000;
 /** After `end`, the peer has this long to read the rest and close its side. */
 const LINGER_MS = 10_000;
-
-/**
- * A socket is paused after this many bytes in one turn. Deno polls no other socket while one has input, so a fast
- * sender would hold up heartbeats.
- */
-const TURN_BYTES = 512 << 10;
-/** A read of fewer bytes than this has most likely emptied the socket. */
-const FULL_READ_BYTES = 1 << 10;
 
 /**
  * The timeout of a TLS handshake. It is long, because a client that opens thousands of connections at once answers each
@@ -131,25 +123,25 @@ async function listen(
 class TcpStream implements ByteStream {
   isNewerThan = (_ms: number) => false;
   #isEnded = false;
-  #isPaused = false;
   /** The number of bytes that had been written when the input ended. */
   #writtenAtEnd = Infinity;
-  /** The bytes read since the stream last let the event loop turn. From TURN_BYTES on, the socket is paused. */
-  #turnBytes = 0;
+  readonly #input: PacedInput;
 
   constructor(
     private readonly socket: Socket,
     private readonly clock: Clock,
     readonly remote: Address,
     readonly isEncrypted = false,
-  ) {}
+  ) {
+    this.#input = new PacedInput(socket, clock);
+  }
 
   start(receiver: ByteReceiver): this {
     let failure: Error | undefined;
     this.socket.allowHalfOpen = true;
     this.socket
       .on("data", (bytes: Buffer) => {
-        this.#count(bytes.length);
+        this.#input.count(bytes.length);
         if (!this.#isEnded) receiver.data(bytes);
       })
       .on("drain", () => receiver.drained?.())
@@ -161,17 +153,6 @@ class TcpStream implements ByteStream {
       .on("error", (error) => failure = error)
       .once("close", () => receiver.closed(failure));
     return this;
-  }
-
-  #count(bytes: number): void {
-    this.#turnBytes = bytes < FULL_READ_BYTES ? 0 : this.#turnBytes + bytes;
-    if (this.#turnBytes < TURN_BYTES) return;
-    this.socket.pause();
-    const resume = () => {
-      this.#turnBytes = 0;
-      if (!this.#isPaused || this.#isEnded) this.socket.resume();
-    };
-    afterPolling(this.clock, resume);
   }
 
   get local(): Address {
@@ -196,13 +177,11 @@ class TcpStream implements ByteStream {
   }
 
   pause(): void {
-    this.#isPaused = true;
-    if (!this.#isEnded) this.socket.pause();
+    if (!this.#isEnded) this.#input.hold();
   }
 
   resume(): void {
-    this.#isPaused = false;
-    if (this.#turnBytes < TURN_BYTES) this.socket.resume();
+    this.#input.release();
   }
 
   /**
@@ -212,7 +191,8 @@ class TcpStream implements ByteStream {
   end(): void {
     if (this.#isEnded || this.socket.destroyed) return;
     this.#isEnded = true;
-    this.socket.resume().end().once("close", this.clock.after(LINGER_MS, () => this.destroy()));
+    this.#input.release();
+    this.socket.end().once("close", this.clock.after(LINGER_MS, () => this.destroy()));
   }
 
   destroy(): void {

@@ -32,7 +32,8 @@ export class WaitingCalls {
   /** The start of an incomplete frame. */
   #partial: Buffer = Buffer.alloc(0);
 
-  constructor(private readonly parse: (bytes: Buffer) => void) {}
+  /** `parse` gets the input that is released, and the streams of the new calls in it. */
+  constructor(private readonly parse: (bytes: Buffer, streamIds: readonly number[]) => void) {}
 
   get isEmpty(): boolean {
     return this.#calls.size === 0;
@@ -71,24 +72,24 @@ export class WaitingCalls {
   release(callsMax: number): number {
     const parts = this.#passing;
     this.#passing = [];
-    let released = 0;
+    const released: number[] = [];
     for (const [streamId, { frames }] of this.#calls) {
-      if (released >= callsMax && this.#heldBytes <= WAITING_BYTES_MAX) break;
-      released++;
+      if (released.length >= callsMax && this.#heldBytes <= WAITING_BYTES_MAX) break;
+      released.push(streamId);
       this.#calls.delete(streamId);
       for (const frame of frames) {
         this.#heldBytes -= frame.length + FRAME_OVERHEAD_BYTES;
         parts.push(frame);
       }
     }
-    if (parts.length > 0) this.parse(parts.length === 1 ? parts[0]! : Buffer.concat(parts));
-    return released;
+    if (parts.length > 0) this.parse(parts.length === 1 ? parts[0]! : Buffer.concat(parts), released);
+    return released.length;
   }
 
   /** Passes on all input, now and later. */
   stopHolding(): void {
     this.release(Infinity);
-    if (this.#partial.length > 0) this.parse(this.#partial);
+    if (this.#partial.length > 0) this.parse(this.#partial, []);
     this.#partial = Buffer.alloc(0);
     this.#unframedBytes = Infinity;
   }

@@ -1,12 +1,13 @@
 /** The HTTP port on real sockets, in front of fake servers. */
 
-import { assertEquals, assertMatch, assertNotEquals } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertNotEquals } from "@std/assert";
 import { once } from "node:events";
 import net from "node:net";
 import { text } from "node:stream/consumers";
 import tls from "node:tls";
 import { TestAuthority } from "../rpc/certificates.ts";
 import { Monitor } from "../../../commands/monitor/http.ts";
+import { PIPELINED_MAX } from "../../../commands/monitor/listener.ts";
 import type { LocalServer, Monitored } from "../../../commands/monitor/sources.ts";
 import type { Certificates } from "../../../core/platform/certificates.ts";
 import { KvError } from "../../../core/platform/errors.ts";
@@ -114,4 +115,37 @@ Deno.test("HTTP: the port of several processes merges their metrics, and leaves 
     'kv_disk_free_bytes{server="host:2"} +Inf',
     "",
   ]);
+});
+
+Deno.test("HTTP: pipelined requests are answered up to a limit, beyond which the connection is closed", async () => {
+  using authority = await TestAuthority.make();
+  for (const certificates of [undefined, authority.open("node")]) {
+    await using port = await Port.open([server("a:1")], certificates);
+    /** Sends the requests at once, the last of which closes the connection. Returns the number of replies. */
+    const repliesTo = async (count: number, header: string) => {
+      const request = (more: string) => `GET /livez HTTP/1.1\r\nHost: localhost\r\n${more}\r\n\r\n`;
+      const socket = port.connect().on("error", () => {});
+      let replies = "";
+      socket.on("data", (bytes) => replies += bytes);
+      socket.write(request(header).repeat(count - 1) + request("Connection: close"));
+      await new Promise((resolve) => socket.once("close", resolve));
+      return replies.match(/^HTTP\/1.1 /gm)?.length ?? 0;
+    };
+    // The runtime itself answers a request with an unknown expectation.
+    for (const header of ["Accept: */*", "Expect: nothing"]) {
+      assertEquals(await repliesTo(PIPELINED_MAX, header), PIPELINED_MAX);
+      assert(await repliesTo(4 * PIPELINED_MAX, header) < 4 * PIPELINED_MAX);
+    }
+    assertMatch(await port.get("/livez"), /^HTTP\/1.1 200/);
+  }
+});
+
+Deno.test("HTTP: a connection stays open for any number of requests in turn", async () => {
+  await using port = await Port.open([server("a:1")]);
+  const socket = port.connect();
+  for (let i = 0; i < 2 * PIPELINED_MAX; i++) {
+    socket.write("HEAD /livez HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    assertMatch(String(await once(socket, "data")), /^HTTP\/1.1 200/);
+  }
+  socket.destroy();
 });

@@ -47,6 +47,20 @@ export function newTransport(options: Partial<TransportOptions> = {}): Transport
   return grpcTransport({ clock: patientClock, log: () => {}, ...options });
 }
 
+/** Makes the test fail, when its stack is disposed, if an error was not caught. It would otherwise end all tests of the file. */
+export function forbidUncaught(stack: AsyncDisposableStack): void {
+  const errors: unknown[] = [];
+  const note = (event: ErrorEvent) => {
+    event.preventDefault();
+    errors.push(event.error);
+  };
+  addEventListener("error", note);
+  stack.defer(() => {
+    removeEventListener("error", note);
+    if (errors.length > 0) throw errors[0];
+  });
+}
+
 /** The transport of short commands. */
 export function newCliTransport(clock = patientClock): Transport {
   return new CliTransport(clock);

@@ -22,7 +22,7 @@ import { TURN_CALLS } from "../../../core/rpc/call_intake.ts";
 import { guarded } from "../../../core/rpc/credentials.ts";
 import { deferClose } from "../../../core/rpc/defer_close.ts";
 import { errorFromStatus, errorToStatus } from "../../../core/rpc/errors.ts";
-import { CONCURRENT_CALLS } from "../../../core/rpc/http2_server.ts";
+import { CONCURRENT_CALLS } from "../../../core/rpc/session_guard.ts";
 import { kv, routing } from "../../../core/rpc/messages.ts";
 import { grpcSender } from "../../../core/rpc/wire.ts";
 import { TestAuthority } from "./certificates.ts";
