@@ -1,7 +1,7 @@
 /** Decides whether a connection may run a request. The checks come in Redis' order, so the same error wins. */
 
 import { rightsRefusal } from "./acl/checks.ts";
-import { unknownCommand } from "./errors.ts";
+import { encodeError, unknownCommand } from "./errors.ts";
 import { sizeText, WORD_BYTES_MAX } from "./limits.ts";
 import { loadingRefusal, rowWhileLoading } from "./loading/rules.ts";
 import type { Request } from "./parser.ts";
@@ -13,6 +13,11 @@ import { type Args, hasArity } from "../keyspace/redis/command.ts";
 import { wrongArity } from "../keyspace/redis/errors.ts";
 
 const HTTP_METHOD = /^(GET|HEAD|PUT|DELETE|OPTIONS|PATCH|CONNECT|TRACE|PRI)$/;
+/** The method with which HTTP/2 begins, and the reply to it. It shows a command of kv which port it has called. */
+export const HTTP2_METHOD = "PRI";
+export const NOT_GRPC: Uint8Array = encodeError(
+  "ERR this is a Redis port, which does not speak gRPC or HTTP/2",
+);
 
 /**
  * Whether the request looks like HTTP. A web page can make a browser send an HTTP request, whose body would otherwise

@@ -10,6 +10,11 @@ import type { ByteStream } from "../platform/sockets.ts";
  * shows a client's progress.
  */
 const WRITE_BYTES = 64 * 1024;
+/**
+ * Replies that wait for a slow client are joined whenever this many have been added. Apart, a short one takes many times
+ * its size, which is all that the limits count.
+ */
+const LOOSE_REPLIES_MAX = 256;
 
 /** A reply that has not been sent yet. It keeps its command's place in the connection's output. */
 export class PendingReply {
@@ -43,6 +48,8 @@ export class Output {
   /** The replies that may be written, from index `#written` on. */
   #ready: Uint8Array[] = [];
   #written = 0;
+  /** The buffers of `#ready` before this index have been joined as far as possible. */
+  #packed = 0;
   /**
    * The buffers in the write queue `#ready` that are not the start of a reply, but a further part of the one before.
    */
@@ -149,6 +156,7 @@ export class Output {
     this.#last = undefined;
     this.#ready = [];
     this.#written = 0;
+    this.#packed = 0;
     this.#beforeLast = this.#completed = undefined;
     this.#isDiscarding = true;
     this.#isCongested = false;
@@ -203,9 +211,30 @@ export class Output {
     }
     if (2 * this.#written >= this.#ready.length) {
       this.#ready = this.#written === this.#ready.length ? [] : this.#ready.slice(this.#written);
+      this.#packed = Math.max(0, this.#packed - this.#written);
       this.#written = 0;
     }
+    if (this.#isCongested) this.#pack();
     this.flushed(bytes);
+  }
+
+  /** Joins waiting replies up to the size of a write. The further pieces of a reply stay apart, to be recognized. */
+  #pack(): void {
+    const from = Math.max(this.#packed, this.#written);
+    if (this.#ready.length - from < LOOSE_REPLIES_MAX) return;
+    const loose = this.#ready.splice(from);
+    const isSequel = (at: number) => this.#sequels?.has(loose[at]!) === true;
+    for (let start = 0; start < loose.length;) {
+      let end = start + 1;
+      let length = loose[start]!.length;
+      for (; end < loose.length && !isSequel(start) && !isSequel(end); end++) {
+        length += loose[end]!.length;
+        if (length > WRITE_BYTES) break;
+      }
+      this.#ready.push(end === start + 1 ? loose[start]! : joined(loose.slice(start, end)));
+      start = end;
+    }
+    this.#packed = this.#ready.length;
   }
 
   #takeChunk(): Uint8Array {

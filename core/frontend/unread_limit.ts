@@ -35,9 +35,14 @@ export class UnreadLimit {
 
   constructor(private readonly session: ClientSession, private readonly output: Output) {}
 
-  /** Whether the connection has so many unread replies that its next command must wait. */
+  /**
+   * Whether the connection has so many unread replies that its next command must wait. One that has not logged in takes
+   * none of the room that the others share.
+   */
   get isFull(): boolean {
-    return this.output.heldBytes > this.#extendedBytes && (this.#isOverOwn() || this.#isOverAll());
+    const { heldBytes } = this.output;
+    if (heldBytes > SMALL_BYTES && !this.session.isAuthenticated) return true;
+    return heldBytes > this.#extendedBytes && (this.#isOverOwn() || this.#isOverAll());
   }
 
   /** Notes that the client has read or sent something, which ends a stall. */
@@ -74,7 +79,8 @@ export class UnreadLimit {
     this.#isPaused = isPaused;
     if (!isDone && !this.isFull) return this.progressed();
     const { limits, totals } = this.session.server;
-    if (isPaused && !isDone && this.#hasRoom(2 * (totals.unreadBytes + limits.unreadBytes))) {
+    const mayExtend = isPaused && !isDone && this.session.isAuthenticated;
+    if (mayExtend && this.#hasRoom(2 * (totals.unreadBytes + limits.unreadBytes))) {
       this.#extendedBytes = this.output.heldBytes + limits.unreadBytes;
       this.session.link.resume();
     } else if (this.#cancelStall === undefined) this.#watchStall(limits.unreadMs);

@@ -4,6 +4,10 @@ import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/as
 import { tableOf } from "../../../core/keyspace/redis/command.ts";
 import { FrontWorld, settled, wire } from "./front_world.ts";
 import { fuzz } from "../fuzz.ts";
+import { SMALL_BYTES } from "../../../core/frontend/limits.ts";
+import { Output } from "../../../core/frontend/output.ts";
+import { bytesFromBinary, joined, readBinary } from "../../../core/platform/bytes.ts";
+import type { ByteStream } from "../../../core/platform/sockets.ts";
 import { DEMOTED } from "../../../core/router/backend.ts";
 import { textOf } from "../../../core/platform/metrics.ts";
 import { BusySessions } from "../../../core/frontend/busy_sessions.ts";
@@ -195,6 +199,9 @@ Deno.test("an HTTP request ends the connection before its body runs", async () =
     const client = world.connect();
     assertEquals([await client.ask(head, "", "set a 1"), client.isClosed], ["", true]);
   }
+  const grpc = world.connect();
+  assertMatch(await grpc.ask("PRI * HTTP/2.0", "", "set a 1"), /^-ERR this is a Redis port[^-]*$/);
+  assert(grpc.isClosed);
   assertEquals(world.units, []);
 });
 
@@ -382,4 +389,40 @@ Deno.test("a long reply of EXEC goes out in pieces, whole and in order, also bef
   const rest = await slow.ask();
   assert(rest.endsWith(`${value} +OK -ERR too slow; closing the connection`), rest.slice(-100));
   assertEquals([rest.split("$600000").length, world.frontEnd.totals.unreadBytes], [3, 0]);
+});
+
+Deno.test("short replies that wait for a slow client are joined, and arrive whole and in order", () => {
+  const written: Uint8Array[] = [];
+  let isReading = false;
+  const stream = { write: (bytes: Uint8Array) => written.push(bytes) > 0 && isReading } as ByteStream;
+  const totals = { unreadBytes: 0 };
+  const output = new Output(stream, totals, () => {});
+  const replies = Array.from(
+    { length: 5000 },
+    (_, i) => bytesFromBinary(i % 900 === 7 ? "x".repeat(70_000) : `:${i}`),
+  );
+  const expected = readBinary(joined(replies));
+  for (const reply of replies) output.fill(output.reserve(), reply);
+  output.drained();
+  // A short reply that was joined is a copy by now, so a change of the original cannot show.
+  for (const reply of replies.slice(10)) if (reply.length < 10) reply.fill(0);
+  isReading = true;
+  output.drained();
+  assert(readBinary(joined(written)) === expected);
+  assertEquals(totals.unreadBytes, 0);
+});
+
+Deno.test("a client that has not logged in, and does not read, makes the server hold few replies", async () => {
+  const world = await FrontWorld.start({}, true);
+  const client = world.connect();
+  client.isReading = false;
+  const count = 20_000;
+  let replies = await client.ask(...Array(count).fill("ping"));
+  for (let turns = 0; turns < 10; turns++) replies += await client.ask();
+  assert(world.frontEnd.totals.unreadBytes < 2 * SMALL_BYTES, `${world.frontEnd.totals.unreadBytes} bytes`);
+  assert(client.isPaused);
+  client.isReading = true;
+  client.receiver.drained!();
+  for (let more; (more = await client.ask()) !== "";) replies += more;
+  assertEquals(replies.match(/NOAUTH/g)?.length, count);
 });
