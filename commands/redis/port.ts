@@ -230,7 +230,8 @@ export class RedisPort {
     if (loading === undefined) await this.#openPorts(startFrontEnd({ ...this.#settings(), ...access }));
     else await this.#endLoading(loading, access);
     this.#listening = await this.#frontEnd!;
-    const readiness = new Readiness(this.#listening.accounts, servers, this.#transportOf(undefined));
+    const { accounts } = this.#listening;
+    const readiness = new Readiness(accounts, servers, this.#transportOf(undefined), this.#world.log);
     this.#readiness = readiness;
     // A lone server is its own owner.
     if (this.#isLoneServer) return;

@@ -144,7 +144,7 @@ export class RingSource {
       return await new Promise((resolve, reject) => {
         const waiter = { resolve, reject };
         this.#waiters.add(waiter);
-        const giveUp = () => reject(new KvError("unavailable", this.trouble));
+        const giveUp = () => reject(this.#noRingError());
         const cancel = this.options.clock.after(timeoutMs, giveUp);
         end = () => {
           cancel();
@@ -389,7 +389,11 @@ export class RingSource {
     this.#backoff = this.options.clock.after(delayMs, () => this.#follow(next));
     if (this.#current !== undefined) return;
     if (error instanceof KvError && error.code === "forbidden") this.#giveUp(error);
-    else if (this.#absent >= servers.length) this.#giveUp(new KvError("unavailable", this.trouble));
+    else if (this.#absent >= servers.length) this.#giveUp(this.#noRingError());
+  }
+
+  #noRingError(): KvError {
+    return new KvError("unavailable", this.trouble, {}, { cause: this.#lastError });
   }
 
   #giveUp(error: KvError): void {

@@ -1,7 +1,8 @@
 /** Whether a load balancer should send clients to a front end, and whether that front end reaches an owner. */
 
 import type { Accounts } from "./accounts.ts";
-import type { Address, Transport } from "../platform/ports.ts";
+import { UnreachableError } from "../platform/errors.ts";
+import type { Address, Log, Transport } from "../platform/ports.ts";
 import { membersOf, ownerAddress } from "../ring/ring.ts";
 import { health } from "../rpc/server_messages.ts";
 import { HealthCheckResponse_ServingStatus as ServingStatus } from "../../proto/gen/grpc/health/v1/health.ts";
@@ -18,12 +19,15 @@ export class Readiness {
   #checking: Promise<boolean> | undefined;
   /** The owner that has answered last. It is asked first, so that a probe is usually one call. */
   #lastOwner: Address | undefined;
+  /** Whether a wrong port or a mismatch of TLS is still to be logged. That ends once it is, or an owner has answered. */
+  #mayBeMisdirected = true;
 
   /** Creates the check. `transport` needs no identity, and is closed with this object. */
   constructor(
     private readonly accounts: Pick<Accounts, "ring">,
     private readonly servers: readonly Address[],
     private readonly transport: Transport,
+    private readonly log: Log,
   ) {}
 
   check(): Promise<boolean> {
@@ -36,12 +40,29 @@ export class Readiness {
    * Resolves with whether an owner is ready. Unlike `check`, it does not count a standby, which is ready even while
    * nobody serves the keys.
    */
-  reachesOwner(): Promise<boolean> {
-    return this.#reachOwner().then(() => true, () => false);
+  async reachesOwner(): Promise<boolean> {
+    try {
+      await this.#reachOwner();
+      this.#mayBeMisdirected = false;
+      return true;
+    } catch (error) {
+      if (this.#mayBeMisdirected) this.#warnOfMismatch(error);
+      return false;
+    }
   }
 
   close(): void {
     this.transport.close();
+  }
+
+  /** Logs a failure that only another address, or other TLS settings, can cure. */
+  #warnOfMismatch(error: unknown): void {
+    const causes: unknown[] = error instanceof AggregateError ? error.errors : [(error as Error).cause];
+    const mismatch = causes.filter((cause) => cause instanceof UnreachableError)
+      .find(({ isTlsMismatch, isWrongPort }) => isTlsMismatch || isWrongPort);
+    if (mismatch === undefined) return;
+    this.#mayBeMisdirected = false;
+    this.log("warn", mismatch.message, {});
   }
 
   async #reachAny(): Promise<void> {

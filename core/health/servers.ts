@@ -50,6 +50,13 @@ export function whyNoRing(servers: readonly ServerStatus[]): Cause {
         "with --tls instead",
     };
   }
+  const atWrongPort = servers.find(({ error }) => error instanceof UnreachableError && error.isWrongPort);
+  if (atWrongPort?.error !== undefined) {
+    return {
+      what: atWrongPort.error.message,
+      todo: "name the server's own port with --addr. A server prints its value for KV_ADDR when it starts",
+    };
+  }
   return {
     what: "no server answers",
     todo:

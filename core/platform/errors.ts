@@ -83,13 +83,17 @@ export class UnreachableError extends KvError {
    * refused.
    */
   readonly isTlsMismatch: boolean;
+  /** Whether something listens at the address that is not a port for kv's own commands, such as a Redis port. */
+  readonly isWrongPort: boolean;
   constructor(
     message: string,
-    options: ErrorOptions & { absence?: string | undefined; isTlsMismatch?: boolean } = {},
+    options: ErrorOptions & { absence?: string | undefined; isTlsMismatch?: boolean; isWrongPort?: boolean } =
+      {},
   ) {
     super("unreachable", message, {}, options);
     this.absence = options.absence;
     this.isTlsMismatch = options.isTlsMismatch ?? false;
+    this.isWrongPort = options.isWrongPort ?? false;
   }
 }
 

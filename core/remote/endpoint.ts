@@ -1,5 +1,6 @@
 /** Where another database is, and how to log in. No error quotes a password. */
 
+import type { ServerProtocol } from "../platform/protocols.ts";
 import type { Renames } from "../../proto/gen/kv/v1/redis.ts";
 
 export interface HostPort {
@@ -48,6 +49,14 @@ export function addressOf({ host, port }: HostPort): string {
 export function withoutPassword(message: string, { password = "" }: Endpoint): string {
   const short = message.replace(/, with args beginning with.*/s, "");
   return password === "" ? short : short.replaceAll(password, "***");
+}
+
+/** Says what has answered in the place of a Redis, and what helps. Returns undefined if the protocol says nothing. */
+export function notRedis(met: ServerProtocol | undefined, { advice }: Endpoint): string | undefined {
+  if (met === "tls") return `it uses TLS: ${advice.tls}`;
+  if (met === "http") return "that is an HTTP port; name the Redis port, by default 6379";
+  if (met === "http2") return "that is a gRPC port, such as kv's own; name the Redis port, by default 6379";
+  return undefined;
 }
 
 /** Returns advice to append to the message of a failed connection, or nothing if the message suggests none. */

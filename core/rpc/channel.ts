@@ -17,6 +17,7 @@ import { verifiedServer } from "../platform/certificates/verification.ts";
 import { type KvError, UnreachableError } from "../platform/errors.ts";
 import { inMicrotask } from "../platform/microtask.ts";
 import type { Address, Clock } from "../platform/ports.ts";
+import type { ServerProtocol } from "../platform/protocols.ts";
 import { guarded } from "./credentials.ts";
 import { DirectOrGrpc } from "./direct_client.ts";
 import { DETAILS_KEY, errorFromStatus, Status, transportClosed } from "./errors.ts";
@@ -58,13 +59,16 @@ export class Channel {
   #repliedAtMs = -Infinity;
   /** Whether the channel closes when its last call ends. */
   #closing = false;
+  /** The protocol of the server on the latest gRPC connection; undefined until it has sent something. */
+  #met: ServerProtocol | undefined;
 
   constructor(readonly address: Address, options: CallerOptions) {
     const { clock, keepalive = SLOW_KEEPALIVE, certificates } = options;
     this.#options = options;
     this.clock = clock;
     const settings = { ...channelOptions(keepalive), ...CLIENT_OPTIONS };
-    this.#client = new Client(grpcTarget(address), guarded(credentialsOf(certificates)), settings);
+    const secured = guarded(credentialsOf(certificates), (protocol) => this.#met = protocol);
+    this.#client = new Client(grpcTarget(address), secured, settings);
   }
 
   /** Whether no reply has come for so long that a new connection may bring one sooner. */
@@ -95,7 +99,7 @@ export class Channel {
           this.#ended(call);
           if (!error) this.#replied();
           else if (error.code !== Status.DEADLINE_EXCEEDED) this.#waitingSinceMs = undefined;
-          if (error) reject(errorOf(error, this.address));
+          if (error) reject(this.#errorOf(error));
           else resolve(known(reply, "the reply to a call that succeeded"));
         },
       );
@@ -173,7 +177,7 @@ export class Channel {
     call.on("error", () => {}); // the status has the same information
     // After an orderly end, buffered messages are still delivered. After an error they do not matter.
     call.on("status", (status: StatusObject) => {
-      if (status.code !== Status.OK) listener.closed(errorOf(status, this.address));
+      if (status.code !== Status.OK) listener.closed(this.#errorOf(status));
       else if (call.readableEnded) listener.closed(undefined);
       else call.once("end", () => listener.closed(undefined));
     });
@@ -184,11 +188,12 @@ export class Channel {
     this.#calls.delete(call);
     if (this.#closing && this.#calls.size === 0) this.#client.close();
   }
-}
 
-function errorOf({ code, details, metadata }: StatusObject, address: Address): KvError {
-  const [packed] = metadata.get(DETAILS_KEY);
-  return errorFromStatus({ code, details, packed: Buffer.isBuffer(packed) ? packed : undefined }, address);
+  #errorOf({ code, details, metadata }: StatusObject): KvError {
+    const [packed] = metadata.get(DETAILS_KEY);
+    const status = { code, details, packed: Buffer.isBuffer(packed) ? packed : undefined };
+    return errorFromStatus(status, this.address, this.#met);
+  }
 }
 
 function connectTo(address: Address, certificates: ClientCertificates | undefined): Socket {

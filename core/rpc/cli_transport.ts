@@ -17,14 +17,19 @@ import type {
   Outgoing,
   Transport,
 } from "../platform/ports.ts";
-import { cannotHandle, connectionLost, errorFromDetail, TIMED_OUT, transportClosed } from "./errors.ts";
+import { protocolOf } from "../platform/protocols.ts";
+import {
+  cannotHandle,
+  connectionLost,
+  errorFromDetail,
+  otherProtocol,
+  TIMED_OUT,
+  transportClosed,
+} from "./errors.ts";
 import { Frame, HEADER_BYTES, isValidHeader, openBody, SILENCE_MS } from "./frames.ts";
 import { encodeMessage, WINDOW_BYTES } from "./messages.ts";
 import { type ClientListener, HeldRequests, type Wire, type WireListener } from "./wire.ts";
 import { ErrorDetail } from "../../proto/gen/kv/v1/kv.ts";
-
-/** The first byte with which a TLS server rejects plain text. */
-const TLS_ALERT = 0x15;
 
 /** The error when the peer did not accept a direct stream. No request was sent, so gRPC may be tried. */
 class NoDirectStream extends UnreachableError {}
@@ -219,10 +224,13 @@ class SocketWire implements Wire {
   async #receive(socket: Deno.TcpConn): Promise<void> {
     socket.setNoDelay();
     while (!this.#isClosed) {
-      const header = new DataView((await readExactly(socket, HEADER_BYTES)).buffer);
+      const start = await readExactly(socket, HEADER_BYTES);
+      // A proxy for gRPC may answer in HTTP of either version, so those get another try.
+      const met = this.#isAccepted ? undefined : protocolOf(start);
+      if (met === "tls" || met === "redis") return this.cancel(otherProtocol(this.to, met));
+      const header = new DataView(start.buffer);
       const kind = header.getUint8(0);
       const length = header.getUint32(1);
-      if (kind === TLS_ALERT) return this.cancel(connectionLost(this.to, "TLS alert"));
       if (!isValidHeader(kind, length, this.#isAccepted)) throw new Error("it sent a malformed frame");
       const body = await readExactly(socket, length);
       if (this.#isClosed) return;

@@ -6,6 +6,7 @@
 import { ChannelCredentials, type experimental } from "@grpc/grpc-js";
 import type { Http2Session } from "node:http2";
 import type { Socket } from "node:net";
+import { protocolOf, type ServerProtocol } from "../platform/protocols.ts";
 import { systemClock } from "../platform/system.ts";
 import { deferClose } from "./defer_close.ts";
 import { TLS_HANDSHAKE_TIMEOUT_MS } from "./messages.ts";
@@ -13,15 +14,24 @@ import { TLS_HANDSHAKE_TIMEOUT_MS } from "./messages.ts";
 const HTTP2_HANDSHAKE_TIMEOUT_MS = 2000;
 
 /**
+ * Learns which protocol the server of the latest connection speaks. It gets undefined when a connection begins. Node
+ * reads the socket natively, so there it gets nothing else.
+ */
+type ProtocolListener = (protocol: ServerProtocol | undefined) => void;
+
+/**
  * Wraps gRPC credentials so that the TLS and the HTTP/2 handshake each have a timeout, and applies {@link deferClose}.
  * grpc-js waits for a handshake without limit, and the kernel accepts connections for a frozen server too.
  */
-export function guarded(credentials: ChannelCredentials): ChannelCredentials {
-  return new GuardedCredentials(credentials);
+export function guarded(
+  credentials: ChannelCredentials,
+  met: ProtocolListener = () => {},
+): ChannelCredentials {
+  return new GuardedCredentials(credentials, met);
 }
 
 class GuardedCredentials extends ChannelCredentials {
-  constructor(private readonly inner: ChannelCredentials) {
+  constructor(private readonly inner: ChannelCredentials, private readonly met: ProtocolListener) {
     super();
   }
 
@@ -38,7 +48,7 @@ class GuardedCredentials extends ChannelCredentials {
   ): experimental.SecureConnector {
     const connector = this.inner._createSecureConnector(...args);
     return {
-      connect: (socket) => connectGuarded(connector, socket),
+      connect: (socket) => connectGuarded(connector, socket, this.met),
       waitForReady: () => connector.waitForReady(),
       getCallCredentials: () => connector.getCallCredentials(),
       destroy: () => connector.destroy(),
@@ -49,7 +59,9 @@ class GuardedCredentials extends ChannelCredentials {
 async function connectGuarded(
   connector: experimental.SecureConnector,
   socket: Socket,
+  met: ProtocolListener,
 ): Promise<experimental.SecureConnectResult> {
+  met(undefined);
   let cancel = () => {};
   const result = await new Promise<experimental.SecureConnectResult>((resolve, reject) => {
     const problem = `connected, but no TLS handshake within ${TLS_HANDSHAKE_TIMEOUT_MS} ms`;
@@ -61,6 +73,8 @@ async function connectGuarded(
     const session = sessionOf(result.socket);
     if (session === undefined) return;
     result.socket.off("newListener", guardOnce);
+    // `once` would make the socket flow before the session reads it.
+    result.socket.prependOnceListener("data", (first: Buffer) => met(protocolOf(first)));
     guardSession(session);
   };
   result.socket.on("newListener", guardOnce);

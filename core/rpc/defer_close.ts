@@ -10,7 +10,12 @@ import type { Http2Session } from "node:http2";
 export function deferClose<S extends Http2Session>(session: S): S {
   const close = session.close.bind(session);
   const destroy = session.destroy.bind(session);
-  session.close = (...args) => void setImmediate(close, ...args);
+  let isClosing = false;
+  session.close = (...args) => {
+    // A peer may send any number of GOAWAY frames, and a closed session ignores further calls.
+    if (!isClosing) setImmediate(close, ...args);
+    isClosing = true;
+  };
   session.destroy = (...args) => void setImmediate(destroy, ...args);
   return session;
 }

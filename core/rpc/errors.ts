@@ -1,8 +1,11 @@
 /** Converts errors to gRPC statuses with details, and back. proto/README.md documents the mapping. */
 
 import type { status } from "@grpc/grpc-js";
+import { splitAddress } from "../platform/address.ts";
 import { ERROR_REASONS, type ErrorCode, KvError, messageOf, UnreachableError } from "../platform/errors.ts";
 import type { Address } from "../platform/ports.ts";
+import type { ServerProtocol } from "../platform/protocols.ts";
+import { portBeside, PORTS } from "../platform/server_ports.ts";
 import { Status as RpcStatus } from "../../proto/gen/google/rpc/status.ts";
 import { ErrorCode as WireCode, ErrorDetail } from "../../proto/gen/kv/v1/kv.ts";
 
@@ -129,8 +132,14 @@ export function shortened(message: string): string {
 /**
  * Converts the status of a failed call to `address` into an error. A status from kv has the error in its detail. Others
  * come from grpc-js or a proxy: a few prove that the request was not handled, and the rest leave that open.
+ *
+ * @param met the protocol that the server has spoken on the latest connection, if it has sent anything
  */
-export function errorFromStatus({ code, details, packed }: CallStatus, address: Address): KvError {
+export function errorFromStatus(
+  { code, details, packed }: CallStatus,
+  address: Address,
+  met?: ServerProtocol,
+): KvError {
   const detail = detailIn(packed);
   if (detail !== undefined) return errorFromDetail(detail);
   if (code === Status.UNIMPLEMENTED) return unknownMethod(address);
@@ -140,6 +149,8 @@ export function errorFromStatus({ code, details, packed }: CallStatus, address: 
   if (code === Status.RESOURCE_EXHAUSTED && details.includes("larger than")) {
     return new KvError("too-large", `${address} refuses the message: ${details}`);
   }
+  const hasMetAnother = met !== undefined && met !== "http2" && details.startsWith(NEVER_CONNECTED);
+  if (hasMetAnother) return otherProtocol(address, met);
   return connectionLost(address, code === Status.DEADLINE_EXCEEDED ? TIMED_OUT : details);
 }
 
@@ -149,11 +160,28 @@ export function errorFromStatus({ code, details, packed }: CallStatus, address: 
  */
 export function connectionLost(address: Address, details: string): UnreachableError {
   const [, absence, kind] = ABSENCES.find(([pattern]) => pattern.test(details)) ?? [];
-  const isTlsMismatch = kind === "tls";
-  return new UnreachableError(`${address} does not answer (${absence ?? details})`, {
-    absence,
-    isTlsMismatch,
-  });
+  if (absence === undefined) return new UnreachableError(`${address} does not answer (${details})`);
+  return absent(address, absence, kind);
+}
+
+/** Returns the error for a server that has answered a connection in a protocol other than kv's. */
+export function otherProtocol(
+  address: Address,
+  protocol: Exclude<ServerProtocol, "http2">,
+): UnreachableError {
+  if (protocol === "tls") return absent(address, USES_TLS, "tls");
+  if (protocol === "http") return absent(address, HTTP_PORT, "port");
+  if (protocol === "unknown") {
+    return absent(address, `that is the port of another service; ${TRY_DEFAULT}`, "port");
+  }
+  // It may also be a Sentinel or shard port, whose number says nothing about the server's other ports.
+  const ports = new Set([portBeside(splitAddress(address).port, "node"), PORTS.node]);
+  return absent(address, `that is a Redis port; try ${[...ports].join(" or ")}`, "port");
+}
+
+function absent(address: Address, absence: string, mismatch: Mismatch | undefined): UnreachableError {
+  const options = { absence, isTlsMismatch: mismatch === "tls", isWrongPort: mismatch === "port" };
+  return new UnreachableError(`${address} does not answer (${absence})`, options);
 }
 
 /** Returns the error for a method for which the server at `address` has no handler. */
@@ -174,22 +202,27 @@ export function cannotHandle(from: Address, cause: unknown): KvError {
   return new KvError("internal", `cannot handle the reply from ${from}: ${messageOf(cause)}`, {}, { cause });
 }
 
+/** What is wrong if something listens at the address. */
+type Mismatch = "tls" | "port";
+
+/** How grpc-js begins the status of a call that it could not send. */
+const NEVER_CONNECTED = "No connection established";
+const TRY_DEFAULT = `try ${PORTS.node}`;
+const HTTP_PORT = `that is an HTTP port, such as the console's; ${TRY_DEFAULT}`;
+const USES_TLS = "it closes the connection because it uses TLS: set KV_TLS to your certificate directory";
+
 /** Failures to connect, after which no request was sent, and how to report them. */
-const ABSENCES: readonly (readonly [pattern: RegExp, words: string, kind?: "tls"])[] = [
+const ABSENCES: readonly (readonly [pattern: RegExp, words: string, kind?: Mismatch])[] = [
   [/ECONNREFUSED|Connection refused/, "connection refused"],
   [/ENOTFOUND|EAI_AGAIN|Name resolution failed|failed to lookup address/, "unknown host"],
   [/wrong version number/, "the server does not use TLS: leave out --tls and KV_TLS", "tls"],
   [/altnames/, "its certificate is not a server certificate", "tls"],
   [/certificate/i, "its certificate is not signed by the CA in ca.crt", "tls"],
-  [
-    /TLS alert/,
-    "it closes the connection because it uses TLS: set KV_TLS to your certificate directory",
-    "tls",
-  ],
+  [/no.?application.?protocol/i, HTTP_PORT, "port"],
   [
     /Last error: Failed to connect/,
-    "it closes the connection: it is an HTTP port, such as that of the status page, or it needs KV_TLS",
-    "tls",
+    "it closes the connection: it may be the port of another service, such as ZooKeeper, or it needs KV_TLS",
+    "port",
   ],
 ];
 

@@ -74,10 +74,13 @@ var UnreachableError = class extends KvError {
    * refused.
    */
   isTlsMismatch;
+  /** Whether something listens at the address that is not a port for kv's own commands, such as a Redis port. */
+  isWrongPort;
   constructor(message, options = {}) {
     super("unreachable", message, {}, options);
     this.absence = options.absence;
     this.isTlsMismatch = options.isTlsMismatch ?? false;
+    this.isWrongPort = options.isWrongPort ?? false;
   }
 };
 function messageOf(error) {
@@ -12429,6 +12432,342 @@ function rangeOf(prefix) {
   };
 }
 
+// core/platform/microtask.ts
+var RESOLVED = Promise.resolve();
+function inMicrotask(work) {
+  void RESOLVED.then(work);
+}
+
+// core/platform/slice_queue.ts
+var ROUND_MS_MAX = 4;
+var ROUND_SLICES_MAX = 64;
+var POLL_MS = 1;
+var SliceQueue = class {
+  clock;
+  /** The requests, oldest first. While there are any, `#isRunning` holds. */
+  #waiting;
+  #isRunning;
+  constructor(clock) {
+    this.clock = clock;
+    this.#waiting = /* @__PURE__ */ new Set();
+    this.#isRunning = false;
+  }
+  add(fire) {
+    const request = {
+      fire
+    };
+    this.#waiting.add(request);
+    if (!this.#isRunning) this.#scheduleRound();
+    return () => void this.#waiting.delete(request);
+  }
+  /** Starts a round after the next poll, if any request is waiting at the end of this turn. */
+  #scheduleRound() {
+    this.#isRunning = true;
+    this.clock.afterTurn(() => {
+      this.#isRunning = this.#waiting.size > 0;
+      if (this.#isRunning) this.clock.after(POLL_MS, () => this.#runRound());
+    });
+  }
+  #runRound() {
+    const { clock } = this;
+    let endMs;
+    for (const request of this.#waiting.values().take(ROUND_SLICES_MAX)) {
+      clock.afterTurn(() => {
+        const nowMs = clock.monotonicMs();
+        endMs ??= nowMs + ROUND_MS_MAX;
+        if (nowMs < endMs && this.#waiting.delete(request)) request.fire();
+      });
+    }
+    this.#scheduleRound();
+  }
+};
+
+// core/platform/text.ts
+var EXCERPT_CHARACTERS = 80;
+var strict = new TextDecoder("utf-8", {
+  fatal: true,
+  ignoreBOM: true
+});
+function utf8(bytes) {
+  try {
+    return strict.decode(bytes);
+  } catch {
+    return void 0;
+  }
+}
+var UNPRINTABLE = String.raw`\p{Cc}\p{Cs}\p{Bidi_Control}\u2028\u2029`;
+var ANY_UNPRINTABLE = new RegExp(`[${UNPRINTABLE}]`, "gu");
+function printable(text, kept = "") {
+  return text.replace(ANY_UNPRINTABLE, (found) => kept.includes(found) ? found : `\\u${found.charCodeAt(0).toString(16).padStart(4, "0")}`);
+}
+function excerpt(text) {
+  const at = text.lastIndexOf("@");
+  const scheme = /^\w+:\/\//.exec(text)?.[0] ?? "";
+  const hasCredentials = at >= 0 && text.lastIndexOf(":", at) >= 0;
+  const safe = hasCredentials ? `${scheme}***${text.slice(at)}` : text;
+  return printable(safe.slice(0, EXCERPT_CHARACTERS)) + (safe.length > EXCERPT_CHARACTERS ? "..." : "");
+}
+
+// core/platform/user_data.ts
+var REDACTED = "(redacted)";
+var isHidden = false;
+function withoutUserData(text) {
+  return isHidden ? text.replace(/(?<!\w)'.*'/s, REDACTED) : text;
+}
+
+// core/platform/system.ts
+var TIMER_MS_MAX = 2 ** 31 - 1;
+var systemClock = clockWith((delayMs, fire) => {
+  const timer = setTimeout(fire, Math.max(0, Math.ceil(delayMs)));
+  return () => clearTimeout(timer);
+});
+var shortLivedClock = clockWith((delayMs, fire) => {
+  const signal = AbortSignal.timeout(Math.ceil(delayMs));
+  signal.addEventListener("abort", fire);
+  return () => signal.removeEventListener("abort", fire);
+});
+function clockWith(setTimer) {
+  const after = (delayMs, fire) => {
+    if (!(delayMs > TIMER_MS_MAX)) return setTimer(delayMs, fire);
+    let cancel = setTimer(TIMER_MS_MAX, () => cancel = after(delayMs - TIMER_MS_MAX, fire));
+    return () => cancel();
+  };
+  const repeated = /* @__PURE__ */ new Set();
+  let timer;
+  const nextDueMs = (periodMs, nowMs) => (Math.round(nowMs / periodMs) + 1) * periodMs;
+  const wakeAt = (expiresAtMs) => {
+    timer?.cancel();
+    const delayMs = Math.max(0, Math.ceil(expiresAtMs - performance.now()));
+    timer = expiresAtMs === Infinity ? void 0 : {
+      expiresAtMs,
+      cancel: after(delayMs, () => tick(expiresAtMs))
+    };
+  };
+  const tick = (expiresAtMs) => {
+    const nowMs = Math.max(expiresAtMs, performance.now());
+    const due = [];
+    let firstMs = Infinity;
+    for (const each of repeated) {
+      if (each.expiresAtMs <= nowMs) {
+        due.push(each);
+        each.expiresAtMs = nextDueMs(each.periodMs, nowMs);
+      }
+      firstMs = Math.min(firstMs, each.expiresAtMs);
+    }
+    wakeAt(firstMs);
+    for (const each of due) if (repeated.has(each)) each.fire();
+  };
+  const latest = {
+    nowMs: NaN,
+    isRecent: false
+  };
+  const age = () => void (latest.isRecent = false);
+  const clock = {
+    monotonicMs: () => latest.nowMs = performance.now(),
+    recentMs() {
+      if (latest.isRecent) return latest.nowMs;
+      inMicrotask(age);
+      latest.nowMs = clock.monotonicMs();
+      latest.isRecent = true;
+      return latest.nowMs;
+    },
+    wallMs: () => Date.now(),
+    after,
+    afterTurn: (fire) => void setImmediate(fire),
+    sleep: (delayMs) => new Promise((resolve) => after(delayMs, resolve)),
+    inSlice: (fire) => slices.add(fire),
+    nextSlice: () => new Promise((resolve) => slices.add(resolve)),
+    every(periodMs, fire) {
+      const added = {
+        periodMs,
+        fire,
+        expiresAtMs: nextDueMs(periodMs, performance.now())
+      };
+      repeated.add(added);
+      if (added.expiresAtMs < (timer?.expiresAtMs ?? Infinity)) wakeAt(added.expiresAtMs);
+      return () => {
+        if (repeated.delete(added) && repeated.size === 0) wakeAt(Infinity);
+      };
+    }
+  };
+  const slices = new SliceQueue(clock);
+  return clock;
+}
+var systemRandom = {
+  number: () => Math.random(),
+  below: (bound) => Math.floor(Math.random() * bound),
+  bytes: (length) => crypto.getRandomValues(new Uint8Array(length)),
+  uuid: () => crypto.randomUUID()
+};
+function uuidV7(clock, random, leastMs = 0) {
+  const bytes = random.bytes(16);
+  let ms = Math.max(clock.wallMs(), leastMs);
+  for (let i = 5; i >= 0; i--) {
+    bytes[i] = ms % 256;
+    ms = Math.floor(ms / 256);
+  }
+  bytes[6] = 112 | bytes[6] & 15;
+  bytes[8] = 128 | bytes[8] & 63;
+  return bytes;
+}
+function environment(name) {
+  try {
+    const value = "Deno" in globalThis ? Deno.env.get(name) : globalThis.process.env[name];
+    return value?.trim() || void 0;
+  } catch (error) {
+    if (!(error instanceof Error && error.name === "InvalidData")) throw error;
+    throw new KvError("invalid", `the environment variable ${name} is not UTF-8: set it in that encoding`);
+  }
+}
+var ORDER = [
+  "debug",
+  "info",
+  "warn",
+  "error"
+];
+var writeLine = (line) => console.error(line);
+var overridingLevel;
+function stderrLog(least, name) {
+  return (level, message, fields = {}) => {
+    if (ORDER.indexOf(level) < ORDER.indexOf(overridingLevel ?? least)) return;
+    const pairs = Object.entries(fields).map(([key, value]) => ` ${key}=${formatValue(value)}`).join("");
+    try {
+      writeLine(printable(`${(/* @__PURE__ */ new Date()).toISOString()} ${level} ${name}: ${withoutUserData(message + pairs)}`));
+    } catch {
+    }
+  };
+}
+function formatValue(value) {
+  const text = typeof value === "string" ? value : value instanceof Error ? value.message : JSON.stringify(value);
+  return /[\s"]/.test(text ?? "") ? JSON.stringify(text) : String(text);
+}
+var FIRST_MS = 20;
+var MOST_MS = 250;
+function backoffMs(failures, random) {
+  const fullMs = Math.min(MOST_MS, FIRST_MS * 2 ** Math.min(failures - 1, 10));
+  return fullMs * (0.5 + 0.5 * random.number());
+}
+
+// core/platform/address.ts
+var FORMS = 'write HOST:PORT, HOST, ":PORT" for 127.0.0.1, or "[IPv6]:PORT"';
+var DEFAULT_HOST = "127.0.0.1";
+var DEFAULT_PORT = 9666;
+var ADDRESS_CHARACTERS_MAX = 300;
+var PLAIN_SCHEMES = [
+  "http",
+  "grpc",
+  "tcp",
+  "dns",
+  "kv",
+  "zk",
+  "zookeeper"
+];
+var TLS_SCHEMES = [
+  "https",
+  "grpcs",
+  "tls"
+];
+function parseAddress(text, options = {}) {
+  if (text.length > ADDRESS_CHARACTERS_MAX) throw invalid(text, "is too long");
+  const bare = withoutScheme(text.trim(), options);
+  if (bare === "") throw invalid(text, "is empty");
+  if (/^\d+$/.test(bare)) return joinAddress({
+    host: DEFAULT_HOST,
+    port: parsePort(text, bare)
+  });
+  const hostOnly = bare === "::1" ? "[::1]" : bare;
+  const hasPort = hostOnly.includes(":") && !hostOnly.endsWith("]");
+  return joinAddress(split(hasPort ? bare : `${hostOnly}:${options.defaultPort ?? DEFAULT_PORT}`, text));
+}
+function withoutScheme(text, { isEncrypted }) {
+  const [prefix = "", scheme = "tcp"] = /^([a-z][a-z0-9+]*):\/\/\/?/.exec(text.toLowerCase()) ?? [];
+  const bare = text.slice(prefix.length).replace(/\/$/, "");
+  if (bare.includes("@")) {
+    throw new KvError("invalid", "an address cannot contain a user or password: log in with KV_TLS and KV_TOKEN");
+  }
+  const path = text.slice(prefix.length).search(/[/?#]/);
+  if (/[/?#]/.test(bare)) throw invalid(`${text.slice(0, prefix.length + path + 1)}...`, "has a path");
+  if (TLS_SCHEMES.includes(scheme) && !isEncrypted) {
+    const way = "name a directory of certificates (--tls or KV_TLS), or drop the scheme";
+    throw new KvError("invalid", `address "${excerpt(text)}" asks for TLS, but TLS is off: ${way}`);
+  }
+  if (TLS_SCHEMES.includes(scheme) || PLAIN_SCHEMES.includes(scheme)) return bare;
+  throw invalid(text, `has the scheme ${scheme}://, which is not kv's`);
+}
+function addressEntries(text) {
+  return text.split(/[\s,;]+/).filter((entry) => entry !== "");
+}
+function parseAddresses(text, options = {}) {
+  const entries = addressEntries(text);
+  if (entries.length === 0) throw invalid(text, "is empty");
+  return [
+    ...new Set(entries.map((entry) => parseAddress(entry, options)))
+  ];
+}
+function clusterAddresses(named, isEncrypted = false) {
+  return parseAddresses(named ?? environment("KV_ADDR") ?? `:${DEFAULT_PORT}`, {
+    isEncrypted
+  });
+}
+function splitAddress(address) {
+  return split(address, address);
+}
+function split(address, typed) {
+  const colon = address.lastIndexOf(":");
+  if (colon < 0) throw invalid(typed, "has no port");
+  return {
+    host: parseHost(typed, address.slice(0, colon)),
+    port: parsePort(typed, address.slice(colon + 1))
+  };
+}
+function joinAddress({ host, port }) {
+  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+}
+function parseHost(text, host) {
+  if (host === "") return DEFAULT_HOST;
+  if (host.startsWith("[") && host.endsWith("]")) {
+    const inner = host.slice(1, -1);
+    if (!/^[0-9a-fA-F:.]*:[0-9a-fA-F:.]*$/.test(inner)) {
+      throw invalid(text, "has no IPv6 address in its brackets");
+    }
+    return inner.toLowerCase();
+  }
+  if (host.includes(":")) throw invalid(text, "has more than one colon (an IPv6 address needs brackets)");
+  if (/^[\d.]+$/.test(host)) {
+    const parts = host.split(".");
+    const good = parts.length === 4 && parts.every((part) => /^\d{1,3}$/.test(part) && Number(part) <= 255);
+    if (!good) throw invalid(text, "has an invalid IPv4 address");
+  } else if (!/^[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_])?\.?$/.test(host)) {
+    throw invalid(text, "has an invalid host name");
+  }
+  return host;
+}
+function parsePort(text, port) {
+  if (port === "") return 0;
+  if (!/^\d{1,5}$/.test(port) || Number(port) > 65535) {
+    throw invalid(text, "has an invalid port (ports go from 0 to 65535)");
+  }
+  return Number(port);
+}
+function invalid(text, what) {
+  return new KvError("invalid", `address "${excerpt(text)}" ${what}: ${FORMS}`);
+}
+
+// core/platform/server_ports.ts
+var PORTS = {
+  redis: 6379,
+  node: 9666,
+  master: 10666,
+  zooKeeper: 11666,
+  quorum: 12666,
+  election: 13666
+};
+var WRAP = 2e4;
+function portBeside(redisPort, kind) {
+  const port = redisPort - PORTS.redis + PORTS[kind];
+  return port > 65535 ? port - WRAP : port;
+}
+
 // proto/gen/google/protobuf/any.ts
 function createBaseAny() {
   return {
@@ -12631,7 +12970,7 @@ function errorFromDetail(detail) {
     }
   });
 }
-function errorFromStatus({ code, details, packed }, address) {
+function errorFromStatus({ code, details, packed }, address, met) {
   const detail = detailIn(packed);
   if (detail !== void 0) return errorFromDetail(detail);
   if (code === Status2.UNIMPLEMENTED) return unknownMethod(address);
@@ -12641,15 +12980,36 @@ function errorFromStatus({ code, details, packed }, address) {
   if (code === Status2.RESOURCE_EXHAUSTED && details.includes("larger than")) {
     return new KvError("too-large", `${address} refuses the message: ${details}`);
   }
+  const hasMetAnother = met !== void 0 && met !== "http2" && details.startsWith(NEVER_CONNECTED);
+  if (hasMetAnother) return otherProtocol(address, met);
   return connectionLost(address, code === Status2.DEADLINE_EXCEEDED ? TIMED_OUT : details);
 }
 function connectionLost(address, details) {
   const [, absence, kind] = ABSENCES.find(([pattern]) => pattern.test(details)) ?? [];
-  const isTlsMismatch = kind === "tls";
-  return new UnreachableError(`${address} does not answer (${absence ?? details})`, {
+  if (absence === void 0) return new UnreachableError(`${address} does not answer (${details})`);
+  return absent(address, absence, kind);
+}
+function otherProtocol(address, protocol) {
+  if (protocol === "tls") return absent(address, USES_TLS, "tls");
+  if (protocol === "http") return absent(address, HTTP_PORT, "port");
+  if (protocol === "unknown") {
+    return absent(address, `that is the port of another service; ${TRY_DEFAULT}`, "port");
+  }
+  const ports = /* @__PURE__ */ new Set([
+    portBeside(splitAddress(address).port, "node"),
+    PORTS.node
+  ]);
+  return absent(address, `that is a Redis port; try ${[
+    ...ports
+  ].join(" or ")}`, "port");
+}
+function absent(address, absence, mismatch) {
+  const options = {
     absence,
-    isTlsMismatch
-  });
+    isTlsMismatch: mismatch === "tls",
+    isWrongPort: mismatch === "port"
+  };
+  return new UnreachableError(`${address} does not answer (${absence})`, options);
 }
 function unknownMethod(address) {
   return new KvError("refused", `${address} does not know this request: it has another role, or another version`);
@@ -12662,6 +13022,10 @@ function cannotHandle(from, cause) {
     cause
   });
 }
+var NEVER_CONNECTED = "No connection established";
+var TRY_DEFAULT = `try ${PORTS.node}`;
+var HTTP_PORT = `that is an HTTP port, such as the console's; ${TRY_DEFAULT}`;
+var USES_TLS = "it closes the connection because it uses TLS: set KV_TLS to your certificate directory";
 var ABSENCES = [
   [
     /ECONNREFUSED|Connection refused/,
@@ -12687,14 +13051,14 @@ var ABSENCES = [
     "tls"
   ],
   [
-    /TLS alert/,
-    "it closes the connection because it uses TLS: set KV_TLS to your certificate directory",
-    "tls"
+    /no.?application.?protocol/i,
+    HTTP_PORT,
+    "port"
   ],
   [
     /Last error: Failed to connect/,
-    "it closes the connection: it is an HTTP port, such as that of the status page, or it needs KV_TLS",
-    "tls"
+    "it closes the connection: it may be the port of another service, such as ZooKeeper, or it needs KV_TLS",
+    "port"
   ]
 ];
 function detailIn(packed) {
@@ -12987,222 +13351,6 @@ var WriteIds = class {
     return this.#lowestUnfinished;
   }
 };
-
-// core/platform/microtask.ts
-var RESOLVED = Promise.resolve();
-function inMicrotask(work) {
-  void RESOLVED.then(work);
-}
-
-// core/platform/slice_queue.ts
-var ROUND_MS_MAX = 4;
-var ROUND_SLICES_MAX = 64;
-var POLL_MS = 1;
-var SliceQueue = class {
-  clock;
-  /** The requests, oldest first. While there are any, `#isRunning` holds. */
-  #waiting;
-  #isRunning;
-  constructor(clock) {
-    this.clock = clock;
-    this.#waiting = /* @__PURE__ */ new Set();
-    this.#isRunning = false;
-  }
-  add(fire) {
-    const request = {
-      fire
-    };
-    this.#waiting.add(request);
-    if (!this.#isRunning) this.#scheduleRound();
-    return () => void this.#waiting.delete(request);
-  }
-  /** Starts a round after the next poll, if any request is waiting at the end of this turn. */
-  #scheduleRound() {
-    this.#isRunning = true;
-    this.clock.afterTurn(() => {
-      this.#isRunning = this.#waiting.size > 0;
-      if (this.#isRunning) this.clock.after(POLL_MS, () => this.#runRound());
-    });
-  }
-  #runRound() {
-    const { clock } = this;
-    let endMs;
-    for (const request of this.#waiting.values().take(ROUND_SLICES_MAX)) {
-      clock.afterTurn(() => {
-        const nowMs = clock.monotonicMs();
-        endMs ??= nowMs + ROUND_MS_MAX;
-        if (nowMs < endMs && this.#waiting.delete(request)) request.fire();
-      });
-    }
-    this.#scheduleRound();
-  }
-};
-
-// core/platform/text.ts
-var EXCERPT_CHARACTERS = 80;
-var strict = new TextDecoder("utf-8", {
-  fatal: true,
-  ignoreBOM: true
-});
-function utf8(bytes) {
-  try {
-    return strict.decode(bytes);
-  } catch {
-    return void 0;
-  }
-}
-var UNPRINTABLE = String.raw`\p{Cc}\p{Cs}\p{Bidi_Control}\u2028\u2029`;
-var ANY_UNPRINTABLE = new RegExp(`[${UNPRINTABLE}]`, "gu");
-function printable(text, kept = "") {
-  return text.replace(ANY_UNPRINTABLE, (found) => kept.includes(found) ? found : `\\u${found.charCodeAt(0).toString(16).padStart(4, "0")}`);
-}
-function excerpt(text) {
-  const at = text.lastIndexOf("@");
-  const scheme = /^\w+:\/\//.exec(text)?.[0] ?? "";
-  const hasCredentials = at >= 0 && text.lastIndexOf(":", at) >= 0;
-  const safe = hasCredentials ? `${scheme}***${text.slice(at)}` : text;
-  return printable(safe.slice(0, EXCERPT_CHARACTERS)) + (safe.length > EXCERPT_CHARACTERS ? "..." : "");
-}
-
-// core/platform/user_data.ts
-var REDACTED = "(redacted)";
-var isHidden = false;
-function withoutUserData(text) {
-  return isHidden ? text.replace(/(?<!\w)'.*'/s, REDACTED) : text;
-}
-
-// core/platform/system.ts
-var TIMER_MS_MAX = 2 ** 31 - 1;
-var systemClock = clockWith((delayMs, fire) => {
-  const timer = setTimeout(fire, Math.max(0, Math.ceil(delayMs)));
-  return () => clearTimeout(timer);
-});
-var shortLivedClock = clockWith((delayMs, fire) => {
-  const signal = AbortSignal.timeout(Math.ceil(delayMs));
-  signal.addEventListener("abort", fire);
-  return () => signal.removeEventListener("abort", fire);
-});
-function clockWith(setTimer) {
-  const after = (delayMs, fire) => {
-    if (!(delayMs > TIMER_MS_MAX)) return setTimer(delayMs, fire);
-    let cancel = setTimer(TIMER_MS_MAX, () => cancel = after(delayMs - TIMER_MS_MAX, fire));
-    return () => cancel();
-  };
-  const repeated = /* @__PURE__ */ new Set();
-  let timer;
-  const nextDueMs = (periodMs, nowMs) => (Math.round(nowMs / periodMs) + 1) * periodMs;
-  const wakeAt = (expiresAtMs) => {
-    timer?.cancel();
-    const delayMs = Math.max(0, Math.ceil(expiresAtMs - performance.now()));
-    timer = expiresAtMs === Infinity ? void 0 : {
-      expiresAtMs,
-      cancel: after(delayMs, () => tick(expiresAtMs))
-    };
-  };
-  const tick = (expiresAtMs) => {
-    const nowMs = Math.max(expiresAtMs, performance.now());
-    const due = [];
-    let firstMs = Infinity;
-    for (const each of repeated) {
-      if (each.expiresAtMs <= nowMs) {
-        due.push(each);
-        each.expiresAtMs = nextDueMs(each.periodMs, nowMs);
-      }
-      firstMs = Math.min(firstMs, each.expiresAtMs);
-    }
-    wakeAt(firstMs);
-    for (const each of due) if (repeated.has(each)) each.fire();
-  };
-  const latest = {
-    nowMs: NaN,
-    isRecent: false
-  };
-  const age = () => void (latest.isRecent = false);
-  const clock = {
-    monotonicMs: () => latest.nowMs = performance.now(),
-    recentMs() {
-      if (latest.isRecent) return latest.nowMs;
-      inMicrotask(age);
-      latest.nowMs = clock.monotonicMs();
-      latest.isRecent = true;
-      return latest.nowMs;
-    },
-    wallMs: () => Date.now(),
-    after,
-    afterTurn: (fire) => void setImmediate(fire),
-    sleep: (delayMs) => new Promise((resolve) => after(delayMs, resolve)),
-    inSlice: (fire) => slices.add(fire),
-    nextSlice: () => new Promise((resolve) => slices.add(resolve)),
-    every(periodMs, fire) {
-      const added = {
-        periodMs,
-        fire,
-        expiresAtMs: nextDueMs(periodMs, performance.now())
-      };
-      repeated.add(added);
-      if (added.expiresAtMs < (timer?.expiresAtMs ?? Infinity)) wakeAt(added.expiresAtMs);
-      return () => {
-        if (repeated.delete(added) && repeated.size === 0) wakeAt(Infinity);
-      };
-    }
-  };
-  const slices = new SliceQueue(clock);
-  return clock;
-}
-var systemRandom = {
-  number: () => Math.random(),
-  below: (bound) => Math.floor(Math.random() * bound),
-  bytes: (length) => crypto.getRandomValues(new Uint8Array(length)),
-  uuid: () => crypto.randomUUID()
-};
-function uuidV7(clock, random, leastMs = 0) {
-  const bytes = random.bytes(16);
-  let ms = Math.max(clock.wallMs(), leastMs);
-  for (let i = 5; i >= 0; i--) {
-    bytes[i] = ms % 256;
-    ms = Math.floor(ms / 256);
-  }
-  bytes[6] = 112 | bytes[6] & 15;
-  bytes[8] = 128 | bytes[8] & 63;
-  return bytes;
-}
-function environment(name) {
-  try {
-    const value = "Deno" in globalThis ? Deno.env.get(name) : globalThis.process.env[name];
-    return value?.trim() || void 0;
-  } catch (error) {
-    if (!(error instanceof Error && error.name === "InvalidData")) throw error;
-    throw new KvError("invalid", `the environment variable ${name} is not UTF-8: set it in that encoding`);
-  }
-}
-var ORDER = [
-  "debug",
-  "info",
-  "warn",
-  "error"
-];
-var writeLine = (line) => console.error(line);
-var overridingLevel;
-function stderrLog(least, name) {
-  return (level, message, fields = {}) => {
-    if (ORDER.indexOf(level) < ORDER.indexOf(overridingLevel ?? least)) return;
-    const pairs = Object.entries(fields).map(([key, value]) => ` ${key}=${formatValue(value)}`).join("");
-    try {
-      writeLine(printable(`${(/* @__PURE__ */ new Date()).toISOString()} ${level} ${name}: ${withoutUserData(message + pairs)}`));
-    } catch {
-    }
-  };
-}
-function formatValue(value) {
-  const text = typeof value === "string" ? value : value instanceof Error ? value.message : JSON.stringify(value);
-  return /[\s"]/.test(text ?? "") ? JSON.stringify(text) : String(text);
-}
-var FIRST_MS = 20;
-var MOST_MS = 250;
-function backoffMs(failures, random) {
-  const fullMs = Math.min(MOST_MS, FIRST_MS * 2 ** Math.min(failures - 1, 10));
-  return fullMs * (0.5 + 0.5 * random.number());
-}
 
 // core/ring/ring.ts
 var TRANSACTIONS_LEVEL = 3;
@@ -14836,111 +14984,6 @@ var Waiter = class {
   }
 };
 
-// core/platform/address.ts
-var FORMS = 'write HOST:PORT, HOST, ":PORT" for 127.0.0.1, or "[IPv6]:PORT"';
-var DEFAULT_HOST = "127.0.0.1";
-var DEFAULT_PORT = 9666;
-var ADDRESS_CHARACTERS_MAX = 300;
-var PLAIN_SCHEMES = [
-  "http",
-  "grpc",
-  "tcp",
-  "dns",
-  "kv",
-  "zk",
-  "zookeeper"
-];
-var TLS_SCHEMES = [
-  "https",
-  "grpcs",
-  "tls"
-];
-function parseAddress(text, options = {}) {
-  if (text.length > ADDRESS_CHARACTERS_MAX) throw invalid(text, "is too long");
-  const bare = withoutScheme(text.trim(), options);
-  if (bare === "") throw invalid(text, "is empty");
-  if (/^\d+$/.test(bare)) return joinAddress({
-    host: DEFAULT_HOST,
-    port: parsePort(text, bare)
-  });
-  const hostOnly = bare === "::1" ? "[::1]" : bare;
-  const hasPort = hostOnly.includes(":") && !hostOnly.endsWith("]");
-  return joinAddress(split(hasPort ? bare : `${hostOnly}:${options.defaultPort ?? DEFAULT_PORT}`, text));
-}
-function withoutScheme(text, { isEncrypted }) {
-  const [prefix = "", scheme = "tcp"] = /^([a-z][a-z0-9+]*):\/\/\/?/.exec(text.toLowerCase()) ?? [];
-  const bare = text.slice(prefix.length).replace(/\/$/, "");
-  if (bare.includes("@")) {
-    throw new KvError("invalid", "an address cannot contain a user or password: log in with KV_TLS and KV_TOKEN");
-  }
-  const path = text.slice(prefix.length).search(/[/?#]/);
-  if (/[/?#]/.test(bare)) throw invalid(`${text.slice(0, prefix.length + path + 1)}...`, "has a path");
-  if (TLS_SCHEMES.includes(scheme) && !isEncrypted) {
-    const way = "name a directory of certificates (--tls or KV_TLS), or drop the scheme";
-    throw new KvError("invalid", `address "${excerpt(text)}" asks for TLS, but TLS is off: ${way}`);
-  }
-  if (TLS_SCHEMES.includes(scheme) || PLAIN_SCHEMES.includes(scheme)) return bare;
-  throw invalid(text, `has the scheme ${scheme}://, which is not kv's`);
-}
-function addressEntries(text) {
-  return text.split(/[\s,;]+/).filter((entry) => entry !== "");
-}
-function parseAddresses(text, options = {}) {
-  const entries = addressEntries(text);
-  if (entries.length === 0) throw invalid(text, "is empty");
-  return [
-    ...new Set(entries.map((entry) => parseAddress(entry, options)))
-  ];
-}
-function clusterAddresses(named, isEncrypted = false) {
-  return parseAddresses(named ?? environment("KV_ADDR") ?? `:${DEFAULT_PORT}`, {
-    isEncrypted
-  });
-}
-function splitAddress(address) {
-  return split(address, address);
-}
-function split(address, typed) {
-  const colon = address.lastIndexOf(":");
-  if (colon < 0) throw invalid(typed, "has no port");
-  return {
-    host: parseHost(typed, address.slice(0, colon)),
-    port: parsePort(typed, address.slice(colon + 1))
-  };
-}
-function joinAddress({ host, port }) {
-  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
-}
-function parseHost(text, host) {
-  if (host === "") return DEFAULT_HOST;
-  if (host.startsWith("[") && host.endsWith("]")) {
-    const inner = host.slice(1, -1);
-    if (!/^[0-9a-fA-F:.]*:[0-9a-fA-F:.]*$/.test(inner)) {
-      throw invalid(text, "has no IPv6 address in its brackets");
-    }
-    return inner.toLowerCase();
-  }
-  if (host.includes(":")) throw invalid(text, "has more than one colon (an IPv6 address needs brackets)");
-  if (/^[\d.]+$/.test(host)) {
-    const parts = host.split(".");
-    const good = parts.length === 4 && parts.every((part) => /^\d{1,3}$/.test(part) && Number(part) <= 255);
-    if (!good) throw invalid(text, "has an invalid IPv4 address");
-  } else if (!/^[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_])?\.?$/.test(host)) {
-    throw invalid(text, "has an invalid host name");
-  }
-  return host;
-}
-function parsePort(text, port) {
-  if (port === "") return 0;
-  if (!/^\d{1,5}$/.test(port) || Number(port) > 65535) {
-    throw invalid(text, "has an invalid port (ports go from 0 to 65535)");
-  }
-  return Number(port);
-}
-function invalid(text, what) {
-  return new KvError("invalid", `address "${excerpt(text)}" ${what}: ${FORMS}`);
-}
-
 // core/ring/document.ts
 function refuse(what) {
   throw new KvError("invalid", `ring: ${what}`);
@@ -15494,7 +15537,7 @@ var RingSource = class {
           reject
         };
         this.#waiters.add(waiter);
-        const giveUp = () => reject(new KvError("unavailable", this.trouble));
+        const giveUp = () => reject(this.#noRingError());
         const cancel = this.options.clock.after(timeoutMs, giveUp);
         end2 = () => {
           cancel();
@@ -15715,7 +15758,12 @@ var RingSource = class {
     this.#backoff = this.options.clock.after(delayMs, () => this.#follow(next));
     if (this.#current !== void 0) return;
     if (error instanceof KvError && error.code === "forbidden") this.#giveUp(error);
-    else if (this.#absent >= servers.length) this.#giveUp(new KvError("unavailable", this.trouble));
+    else if (this.#absent >= servers.length) this.#giveUp(this.#noRingError());
+  }
+  #noRingError() {
+    return new KvError("unavailable", this.trouble, {}, {
+      cause: this.#lastError
+    });
   }
   #giveUp(error) {
     this.#rejectAll(error);
@@ -19143,24 +19191,60 @@ function parsedIfPossible(der) {
 // core/rpc/credentials.ts
 var import_grpc_js = require("@grpc/grpc-js");
 
+// core/platform/protocols.ts
+var TELLING_BYTES = 5;
+var BEGINNINGS = [
+  [
+    "redis",
+    /^-[A-Z]{2}/
+  ],
+  [
+    "http",
+    /^HTTP\//
+  ],
+  // A SETTINGS frame: three bytes of length, and its type.
+  // deno-lint-ignore no-control-regex
+  [
+    "http2",
+    /^\x00\x00.\x04/s
+  ],
+  // An alert record, and the major version.
+  // deno-lint-ignore no-control-regex
+  [
+    "tls",
+    /^\x15\x03/
+  ]
+];
+function protocolOf(first) {
+  if (first.length < TELLING_BYTES) return void 0;
+  const text = String.fromCharCode(...first.subarray(0, TELLING_BYTES));
+  return BEGINNINGS.find(([, beginning]) => beginning.test(text))?.[0] ?? "unknown";
+}
+
 // core/rpc/defer_close.ts
 function deferClose(session) {
   const close = session.close.bind(session);
   const destroy = session.destroy.bind(session);
-  session.close = (...args) => void setImmediate(close, ...args);
+  let isClosing = false;
+  session.close = (...args) => {
+    if (!isClosing) setImmediate(close, ...args);
+    isClosing = true;
+  };
   session.destroy = (...args) => void setImmediate(destroy, ...args);
   return session;
 }
 
 // core/rpc/credentials.ts
 var HTTP2_HANDSHAKE_TIMEOUT_MS = 2e3;
-function guarded(credentials2) {
-  return new GuardedCredentials(credentials2);
+function guarded(credentials2, met = () => {
+}) {
+  return new GuardedCredentials(credentials2, met);
 }
 var GuardedCredentials = class extends import_grpc_js.ChannelCredentials {
   inner;
-  constructor(inner) {
-    super(), this.inner = inner;
+  met;
+  constructor(inner, met) {
+    super(), this.inner = inner, this.met = met;
   }
   _isSecure() {
     return this.inner._isSecure();
@@ -19171,14 +19255,15 @@ var GuardedCredentials = class extends import_grpc_js.ChannelCredentials {
   _createSecureConnector(...args) {
     const connector = this.inner._createSecureConnector(...args);
     return {
-      connect: (socket) => connectGuarded(connector, socket),
+      connect: (socket) => connectGuarded(connector, socket, this.met),
       waitForReady: () => connector.waitForReady(),
       getCallCredentials: () => connector.getCallCredentials(),
       destroy: () => connector.destroy()
     };
   }
 };
-async function connectGuarded(connector, socket) {
+async function connectGuarded(connector, socket, met) {
+  met(void 0);
   let cancel = () => {
   };
   const result = await new Promise((resolve, reject) => {
@@ -19190,6 +19275,7 @@ async function connectGuarded(connector, socket) {
     const session = sessionOf(result.socket);
     if (session === void 0) return;
     result.socket.off("newListener", guardOnce);
+    result.socket.prependOnceListener("data", (first) => met(protocolOf(first)));
     guardSession(session);
   };
   result.socket.on("newListener", guardOnce);
@@ -19559,6 +19645,8 @@ var Channel = class {
   #repliedAtMs;
   /** Whether the channel closes when its last call ends. */
   #closing;
+  /** The protocol of the server on the latest gRPC connection; undefined until it has sent something. */
+  #met;
   constructor(address, options) {
     this.address = address;
     this.#calls = /* @__PURE__ */ new Set();
@@ -19571,7 +19659,8 @@ var Channel = class {
       ...channelOptions(keepalive),
       ...CLIENT_OPTIONS
     };
-    this.#client = new import_grpc_js2.Client(grpcTarget(address), guarded(credentialsOf(certificates)), settings);
+    const secured = guarded(credentialsOf(certificates), (protocol) => this.#met = protocol);
+    this.#client = new import_grpc_js2.Client(grpcTarget(address), secured, settings);
   }
   /** Whether no reply has come for so long that a new connection may bring one sooner. */
   get isStuck() {
@@ -19594,7 +19683,7 @@ var Channel = class {
         this.#ended(call);
         if (!error) this.#replied();
         else if (error.code !== Status2.DEADLINE_EXCEEDED) this.#waitingSinceMs = void 0;
-        if (error) reject(errorOf(error, this.address));
+        if (error) reject(this.#errorOf(error));
         else resolve(known(reply, "the reply to a call that succeeded"));
       });
       this.#calls.add(call);
@@ -19665,7 +19754,7 @@ var Channel = class {
     call.on("error", () => {
     });
     call.on("status", (status) => {
-      if (status.code !== Status2.OK) listener.closed(errorOf(status, this.address));
+      if (status.code !== Status2.OK) listener.closed(this.#errorOf(status));
       else if (call.readableEnded) listener.closed(void 0);
       else call.once("end", () => listener.closed(void 0));
     });
@@ -19679,15 +19768,16 @@ var Channel = class {
     this.#calls.delete(call);
     if (this.#closing && this.#calls.size === 0) this.#client.close();
   }
+  #errorOf({ code, details, metadata }) {
+    const [packed] = metadata.get(DETAILS_KEY);
+    const status = {
+      code,
+      details,
+      packed: Buffer.isBuffer(packed) ? packed : void 0
+    };
+    return errorFromStatus(status, this.address, this.#met);
+  }
 };
-function errorOf({ code, details, metadata }, address) {
-  const [packed] = metadata.get(DETAILS_KEY);
-  return errorFromStatus({
-    code,
-    details,
-    packed: Buffer.isBuffer(packed) ? packed : void 0
-  }, address);
-}
 function connectTo(address, certificates) {
   const to = {
     ...splitAddress(address),

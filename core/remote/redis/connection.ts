@@ -3,13 +3,21 @@
 import { onAbort } from "../../client/abort.ts";
 import { RedisError } from "./error.ts";
 import { BadReply, type BulkForm, ErrorReply, type RemoteReply, ReplyDecoder } from "./replies.ts";
-import { addressOf, connectionHint, type Endpoint, type HostPort, withoutPassword } from "../endpoint.ts";
+import {
+  addressOf,
+  connectionHint,
+  type Endpoint,
+  type HostPort,
+  notRedis,
+  withoutPassword,
+} from "../endpoint.ts";
 import { openSocket, type Socket } from "../socket.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { partsOf } from "../../keyspace/redis/reply.ts";
 import { binaryFromText, bytesFromBinary } from "../../platform/bytes.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
 import { inMicrotask } from "../../platform/microtask.ts";
+import { protocolOf } from "../../platform/protocols.ts";
 import { systemClock } from "../../platform/system.ts";
 
 /**
@@ -43,6 +51,8 @@ export class RedisConnection implements Disposable {
   /** The database of the last SELECT that has succeeded. */
   #database = 0;
   #silentTicks = 0;
+  #hasReceived = false;
+  /** Whether the server has sent a reply, or shown its protocol. A failure then needs no guess at its cause. */
   #hasReplied = false;
   readonly #connected = Promise.withResolvers<void>();
   #isConnected = false;
@@ -166,6 +176,12 @@ export class RedisConnection implements Disposable {
   #receive(chunk: Uint8Array): void {
     if (this.#failure !== undefined) return;
     this.#silentTicks = 0;
+    const other = this.#hasReceived ? undefined : notRedis(protocolOf(chunk), this.endpoint);
+    this.#hasReceived = true;
+    if (other !== undefined) {
+      this.#hasReplied = true;
+      return this.#fail(other);
+    }
     try {
       this.#decoder.feed(chunk);
     } catch (error) {

@@ -18,7 +18,7 @@ async function watched(options: ConstructorParameters<typeof Machines>[0] = {}) 
       ? Promise.reject(new Error("no answer"))
       : Promise.resolve({ status: ServingStatus.SERVING });
   const accounts = { ring: () => Promise.resolve(machines.ring()) };
-  const readiness = new Readiness(accounts, [], { call } as unknown as Transport);
+  const readiness = new Readiness(accounts, [], { call } as unknown as Transport, () => {});
   frontEnd.outageWatch.start(() => readiness.reachesOwner(), 5000);
   const ask = (...lines: string[]) => machines.ask(redis.connect(), ...lines);
   return { machines, frontEnd, redis, sentinel, down, ask };

@@ -6,7 +6,7 @@ import { movesFor, ringWithNewcomer } from "../../../commands/status/moves.ts";
 import { KvError, UnreachableError } from "../../../core/platform/errors.ts";
 import { withoutMember } from "../../../core/ring/placement.ts";
 import type { Ring } from "../../../core/ring/ring.ts";
-import { connectionLost } from "../../../core/rpc/errors.ts";
+import { connectionLost, otherProtocol } from "../../../core/rpc/errors.ts";
 import { master, ref, REPLY, Told } from "../client/insight_world.ts";
 
 const view = (told: Told) => new ClusterView(told.ring, told.servers);
@@ -367,7 +367,11 @@ Deno.test("verdict: a refused login is not taken for a cluster that is down", ()
     whatOf(new KvError("forbidden", "the server's password is another")),
     /cannot log in: .*password is another/,
   );
-  assertMatch(whatOf(connectionLost("a:1", "received a TLS alert")), /cannot log in: .*set KV_TLS/);
+  assertMatch(whatOf(otherProtocol("a:1", "tls")), /cannot log in: .*set KV_TLS/);
+  assertEquals(
+    whatOf(otherProtocol("a:6379", "redis")),
+    "a:6379 does not answer (that is a Redis port; try 9666)",
+  );
   assertEquals(whatOf(connectionLost("a:1", "ECONNREFUSED")), "no server answers");
 });
 
