@@ -77,6 +77,8 @@ const DAY_MS = 86_400_000;
 const FUZZ_SECONDS = "60";
 /** It puts a packed bin/kv into the image. */
 const IMAGE_TEST = "tests/e2e/long/image_test.ts";
+/** It runs with the fuzz tests, and not with its directory. */
+const LISTENERS_FUZZ_TEST = "tests/e2e/long/listeners_fuzz_test.ts";
 /** The files whose load is not that of their directory. */
 const LOADS: Readonly<Record<string, Job["load"]>> = {
   "tests/e2e/transactions_test.ts": "contention",
@@ -85,6 +87,7 @@ const LOADS: Readonly<Record<string, Job["load"]>> = {
   "tests/e2e/programs_test.ts": "contention",
   "tests/e2e/long/archive_test.ts": "contention",
   "tests/e2e/long/clients_test.ts": "contention",
+  "tests/e2e/long/floods_test.ts": "contention",
   "tests/e2e/long/machines_test.ts": "contention",
   "tests/e2e/long/members_test.ts": "contention",
   "tests/e2e/long/runbook_test.ts": "contention",
@@ -108,6 +111,7 @@ export function stages(binary: Binary = "packed", nowMs = Date.now()): Stage[] {
       .map((name) => command(name, ...SIM, "transfers", name, "--seed", `${seed}`));
   const unit = testFiles("tests/unit", "cpu");
   const longE2e = testFiles("tests/e2e/long", "servers").flatMap((job) => {
+    if (job.name === LISTENERS_FUZZ_TEST) return [];
     if (job.name !== IMAGE_TEST) return job;
     return binary === "packed" ? { ...job, needsBuild: true } : [];
   });
@@ -149,7 +153,9 @@ export function stages(binary: Binary = "packed", nowMs = Date.now()): Stage[] {
     stage("build", `scripts/build ${binary}`, { full: [buildJob(binary)] }),
     stage("e2e", "tests/e2e against bin/kv", { full: built }),
     stage("all-types", "deno check, with the tests", { long: [command("all files", ...check, "**/*.ts")] }),
-    stage("fuzz", `each fuzz test for KV_FUZZ_SECONDS (${FUZZ_SECONDS})`, { long: withEnv(fuzzed, env) }),
+    stage("fuzz", `each fuzz test for KV_FUZZ_SECONDS (${FUZZ_SECONDS})`, {
+      long: withEnv([...fuzzed, testFile(LISTENERS_FUZZ_TEST, "contention")], env),
+    }),
     stage("long-simulation", "many seeds of each simulator, by the date", { long: seeds("long", seedOfDay) }),
     stage("all-transfers", "the other transfer tables", { long: tables(seedOfDay).slice(2) }),
     stage("long-e2e", "tests/e2e/long", { long: longE2e }),

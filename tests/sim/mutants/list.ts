@@ -60,6 +60,7 @@ import { OVERLOAD_MUTANTS } from "./overload.ts";
 import { SECRET_MUTANTS } from "./secrets.ts";
 import { SHORTAGE_MUTANTS } from "./shortages.ts";
 import { TLS_MUTANTS } from "./tls.ts";
+import { CONNECTION_MUTANTS } from "./connections.ts";
 import { VECTOR_MUTANTS } from "./vectors.ts";
 import { VERDICT_MUTANTS } from "./verdict.ts";
 import { FOLLOWING_MUTANTS } from "./following.ts";
@@ -115,6 +116,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ROW_MUTANTS,
   ...FOLLOWING_MUTANTS,
   ...TLS_MUTANTS,
+  ...CONNECTION_MUTANTS,
   ...CLIENT_MUTANTS,
   ...SHORTAGE_MUTANTS,
   ...CLOCK_MUTANTS,
