@@ -31,6 +31,8 @@ export interface IntakeSession {
   parse(bytes: Buffer, streamIds: readonly number[]): void;
   /** Refuses all calls that it has not parsed yet, at almost no cost for each. */
   refuseFurtherCalls(): void;
+  /** Closes the connection at once. */
+  destroy(): void;
 }
 
 /** One connection. */
@@ -91,6 +93,11 @@ export class CallIntake {
     const hang = this.#hangWatch?.recentHang(nowMs);
     if (inlet.calls.isEmpty) inlet.sinceMs = nowMs;
     inlet.calls.add(chunk, nowMs);
+    if (inlet.calls.hasTrailers) {
+      this.#suspects.delete(inlet);
+      this.#waiting.delete(inlet);
+      return inlet.session.destroy();
+    }
     const isSuspect = this.#suspects.has(inlet);
     const hasTurn = this.#waiting.size === 0 && !isSuspect;
     this.#callsLeft -= inlet.calls.release(hasTurn ? this.#callsLeft : 0);

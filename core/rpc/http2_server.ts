@@ -94,6 +94,7 @@ function readThrough(
       linger(socket, world.clock);
       guard.drain();
     },
+    destroy: () => void socket.destroy(),
   });
   socket.removeAllListeners("data").on("data", data).once("close", closed);
 }

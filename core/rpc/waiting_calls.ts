@@ -19,6 +19,11 @@ interface WaitingCall {
 
 /** The calls that a connection has received, and that its session has not seen. Open calls do not wait behind them. */
 export class WaitingCalls {
+  /**
+   * Whether the client has sent headers for a stream that had begun. gRPC has no such trailers in a request, and Deno
+   * never frees those that it rejects. The connection must be closed, without a further {@link release}.
+   */
+  hasTrailers = false;
   /** The calls by their streams, oldest first. If there are any, the last is that of `#newestId`. */
   readonly #calls = new Map<number, WaitingCall>();
   #newestId = 0;
@@ -98,7 +103,8 @@ export class WaitingCalls {
   #sort(frame: Buffer, nowMs: number): void {
     const type = frame[3]!;
     const streamId = frame.readUInt32BE(5) & 0x7fff_ffff;
-    if (type === FRAME.headers && streamId > this.#newestId) {
+    if (type === FRAME.headers && streamId <= this.#newestId) this.hasTrailers = true;
+    else if (type === FRAME.headers) {
       this.#newestId = streamId;
       this.#calls.set(streamId, { arrivedMs: nowMs, frames: [] });
     }

@@ -1,4 +1,4 @@
-/** A caller without a login floods each port, and never reads. The server must stay within its memory budget. */
+/** A caller without a login floods each port, and never reads. The server must not keep what it cannot use. */
 
 import { assert } from "@std/assert";
 import { pause } from "../harness/process.ts";
@@ -8,7 +8,10 @@ import { assertRunning, MEMORY_BYTES_MAX, type Port, standaloneTarget } from "..
 import type { Protocol } from "../strays/protocols.ts";
 import { TlsConnection } from "../strays/tls.ts";
 
-/** A flood ends after this time, unless the server has closed its connection earlier. */
+/**
+ * A flood ends after this time, unless the server has closed its connection earlier. That finds memory that grows with the
+ * input, but no slow leak: the garbage of a flood alone takes half of the budget. Unit tests cover each limit exactly.
+ */
 const FLOOD_MS = 4000;
 
 /** The resident memory of the process, without the files that it has mapped. */

@@ -4,6 +4,7 @@ import { Frame, openBody } from "../../../core/rpc/frames.ts";
 import { kv } from "../../../core/rpc/messages.ts";
 import { bytesOf, type Part, repeated, sized, uint } from "./bytes.ts";
 import {
+  callWithTrailers,
   END_HEADERS,
   FRAME,
   frame,
@@ -76,6 +77,7 @@ export const FLOODS: Readonly<Record<Protocol, Readonly<Record<string, Flood>>>>
     "malformed calls": ofStreams((id) => frame(FRAME.headers, END_HEADERS, id, 0x82)),
     "large headers": ofStreams((id) => inflatedCall(id, 100), INFLATING_START),
     "too many headers": ofStreams((id) => inflatedCall(id, 200), INFLATING_START),
+    "trailers": ofStreams((id) => callWithTrailers(id, 200), INFLATING_START),
     "continuations": repeating(
       bytesOf(PREFACE, openCall(1, HEALTH_CHECK, 0)),
       frame(FRAME.continuation, 0, 1, headerBlock([["a", "x".repeat(1000)]])),

@@ -83,6 +83,12 @@ export function inflatedCall(streamId: number, count: number): Buffer {
   return openCall(streamId, HEALTH_CHECK, END_HEADERS, repeated(bytesOf(0xbe), count));
 }
 
+/** A call whose trailers have the header of {@link INFLATING_START} this many times. */
+export function callWithTrailers(streamId: number, count: number): Buffer {
+  const trailers = frame(FRAME.headers, END_HEADERS | END_STREAM, streamId, repeated(bytesOf(0xbe), count));
+  return bytesOf(openCall(streamId, HEALTH_CHECK), trailers);
+}
+
 /** Methods of each kind, some of which need no login, and paths that name none. */
 export const PATHS = [
   HEALTH_CHECK,

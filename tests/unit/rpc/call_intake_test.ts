@@ -32,6 +32,7 @@ function server() {
       timeoutMs,
       parse: (chunk) => void (bytes += isRefused ? 0 : chunk.length),
       refuseFurtherCalls: () => void (isRefused = true),
+      destroy() {},
     });
     socket.data(
       Buffer.concat([PREFACE, ...Array.from({ length: calls }, (_, i) => call(2 * i + 1, length))]),

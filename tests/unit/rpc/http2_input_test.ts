@@ -8,6 +8,7 @@ import { eventually } from "../../e2e/harness/process.ts";
 import { bytesOf, repeated, uint } from "../../e2e/strays/bytes.ts";
 import { RawConnection, sendUntilBlocked } from "../../e2e/strays/connection.ts";
 import {
+  callWithTrailers,
   FRAME,
   frame,
   grpcCall,
@@ -84,6 +85,13 @@ Deno.test("HTTP/2 input: one call with too many headers is refused, and a second
   await tcp.send(bytesOf(INFLATING_START, inflatedCall(3, 200), grpcCall(5, HEALTH_CHECK)));
   assert(await nextFrame(tcp, FRAME.data, 5));
   await tcp.send(inflatedCall(7, 200));
+  await closes(tcp);
+});
+
+Deno.test("HTTP/2 input: trailers in a request close the connection", async () => {
+  await using stack = new AsyncDisposableStack();
+  const tcp = await (await listen(stack)).open();
+  await tcp.send(bytesOf(INFLATING_START, callWithTrailers(3, 200)));
   await closes(tcp);
 });
 
