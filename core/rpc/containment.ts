@@ -4,7 +4,8 @@
  * closed. Deno drops that context before it reports the exception of a timer, so such a connection ends by its timeouts.
  *
  * An exception that has passed through kv's code, or a library's, may have left work half done. So it still ends the
- * process, as does one whose stack is too deep to tell.
+ * process, as does one whose stack is too deep to tell. The stack shows where an error was created, so a listener of an
+ * accepted socket must not throw the error that it gets.
  */
 
 import { AsyncLocalStorage } from "node:async_hooks";
@@ -21,6 +22,9 @@ const LOG_PERIOD_MS = 60_000;
 const RUNTIME_FRAME = /^ +at (?:[^(]*\()?(?:ext:|node:|<anonymous>)/;
 /** A line of a stack that lies in Deno's code for TLS, HTTP or HTTP/2. */
 const PROTOCOL_FRAME = /\b(?:ext:deno_node\/|node:)(?:internal(?:_binding)?\/)?_?(?:tls|http)/;
+
+/** The codes of exceptions by which the runtime refuses a call. Unlike the failure of a connection, they are not emitted. */
+const MISUSE_CODE = /^ERR_(?:HTTP2_INVALID_|(?:INTERNAL_)?ASSERTION)/;
 
 /** Where a server reports the exceptions that it contains. */
 type Reporting = Pick<World, "clock" | "log">;
@@ -64,6 +68,8 @@ function runContained<Args extends unknown[]>(
 /** Closes the socket, and returns true, if the error is one of the runtime's protocols. */
 function contain(error: unknown, socket: Socket | undefined, { clock, log }: Reporting): boolean {
   if (!(error instanceof Error) || !isOfProtocol(error)) return false;
+  // It may be the failure of an outgoing connection, for which kv lacks a listener.
+  if (socket === undefined && !isMisuse(error)) return false;
   const nowMs = clock.monotonicMs();
   if (nowMs - loggedMs >= LOG_PERIOD_MS) {
     loggedMs = nowMs;
@@ -86,4 +92,9 @@ function isOfProtocol({ stack = "", message }: Error): boolean {
     ? frames.length < Error.stackTraceLimit
     : frames[foreign]!.includes(`at ${runContained.name} (`);
   return isComplete && unwound.some((frame) => PROTOCOL_FRAME.test(frame));
+}
+
+/** Whether the error stems from a mistake in code, and does not report what has happened to a connection. */
+function isMisuse(error: NodeJS.ErrnoException): boolean {
+  return error instanceof TypeError || error instanceof RangeError || MISUSE_CODE.test(error.code ?? "");
 }

@@ -70,10 +70,18 @@ const OF_HTTP2 = mutantsOf("core/rpc", { test: "tests/unit/rpc/http2_input_test.
     "false",
     FILLS,
   ],
+  ["connections: rejected trailers pile up", "call_intake.ts", "(inlet.calls.hasTrailers)", "(false)", FILLS],
   ["connections: a health check may be large", "session_guard.ts", "PUBLIC_PATHS.has(path)", "false", FILLS],
 ]);
 
 const OF_CONTAINMENT = mutantsOf(".", { test: "tests/unit/rpc/containment_test.ts" }, [
+  [
+    "connections: a missing listener is contained",
+    "core/rpc/containment.ts",
+    "!isMisuse(error)",
+    "false",
+    HIDES,
+  ],
   ["connections: nothing is contained", "main.ts", "tryToContain(event.error)", "false", ENDS],
   [
     "connections: an exception through kv is contained",

@@ -34,6 +34,7 @@ const BUGS = [
   "through kv's code",
   "through kv's code in a tick",
   "in other code of the runtime",
+  "of an outgoing connection without a listener",
   "in the receiver of a TLS connection",
 ];
 

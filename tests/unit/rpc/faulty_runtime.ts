@@ -1,7 +1,7 @@
 /** A program in which something throws for a connection, in the way that its argument names. It prints what then happens. */
 
 import fs from "node:fs";
-import { Socket } from "node:net";
+import { type AddressInfo, createServer, Socket } from "node:net";
 import process from "node:process";
 import tls from "node:tls";
 import { systemIo } from "../../../commands/framework/io.ts";
@@ -29,6 +29,14 @@ const FAULTS: Record<string, () => unknown> = {
   "through kv's code": () => contained(socket, world, throughKv)(),
   "through kv's code in a tick": () => contained(socket, world, process.nextTick)(throughKv),
   "in other code of the runtime": () => contained(socket, world, process.nextTick)(fs.statSync, "/none/none"),
+  "of an outgoing connection without a listener": () =>
+    new Promise((closed) => {
+      const server = createServer((accepted) => accepted.resume().end("this is not TLS\r\n"));
+      server.listen(0, "127.0.0.1", () => {
+        tls.connect({ host: "127.0.0.1", port: (server.address() as AddressInfo).port }).on("close", closed);
+        server.unref();
+      });
+    }),
   async "in the receiver of a TLS connection"() {
     const authority = await TestAuthority.make();
     const sockets = tcpSockets({ ...world, certificates: authority.open("node") });
