@@ -165,7 +165,8 @@ export class UnreadLimit {
   }
 
   #evictForMemory(): void {
-    this.#evict("the memory budget, memoryBytesMax");
+    const isOfLogin = !this.session.isAuthenticated;
+    this.#evict(isOfLogin ? `${sizeText(SMALL_BYTES)} before AUTH` : "the memory budget, memoryBytesMax");
   }
 
   #evict(limit: string): void {

@@ -149,7 +149,8 @@ export function errorFromStatus(
   if (code === Status.RESOURCE_EXHAUSTED && details.includes("larger than")) {
     return new KvError("too-large", `${address} refuses the message: ${details}`);
   }
-  const hasMetAnother = met !== undefined && met !== "http2" && details.startsWith(NEVER_CONNECTED);
+  const hasMetAnother = met !== undefined && met !== "http2" && details.startsWith(NEVER_CONNECTED) &&
+    !NOTHING_LISTENS.test(details);
   if (hasMetAnother) return otherProtocol(address, met);
   return connectionLost(address, code === Status.DEADLINE_EXCEEDED ? TIMED_OUT : details);
 }
@@ -207,6 +208,8 @@ type Mismatch = "tls" | "port";
 
 /** How grpc-js begins the status of a call that it could not send. */
 const NEVER_CONNECTED = "No connection established";
+/** A failure of the attempt to connect, after which what an earlier connection has met no longer counts. */
+const NOTHING_LISTENS = /Last error:.*\b(connect E[A-Z]+|ENOTFOUND|EAI_AGAIN)\b/;
 const TRY_DEFAULT = `try ${PORTS.node}`;
 const HTTP_PORT = `that is an HTTP port, such as the console's; ${TRY_DEFAULT}`;
 const USES_TLS = "it closes the connection because it uses TLS: set KV_TLS to your certificate directory";

@@ -12980,7 +12980,7 @@ function errorFromStatus({ code, details, packed }, address, met) {
   if (code === Status2.RESOURCE_EXHAUSTED && details.includes("larger than")) {
     return new KvError("too-large", `${address} refuses the message: ${details}`);
   }
-  const hasMetAnother = met !== void 0 && met !== "http2" && details.startsWith(NEVER_CONNECTED);
+  const hasMetAnother = met !== void 0 && met !== "http2" && details.startsWith(NEVER_CONNECTED) && !NOTHING_LISTENS.test(details);
   if (hasMetAnother) return otherProtocol(address, met);
   return connectionLost(address, code === Status2.DEADLINE_EXCEEDED ? TIMED_OUT : details);
 }
@@ -13023,6 +13023,7 @@ function cannotHandle(from, cause) {
   });
 }
 var NEVER_CONNECTED = "No connection established";
+var NOTHING_LISTENS = /Last error:.*\b(connect E[A-Z]+|ENOTFOUND|EAI_AGAIN)\b/;
 var TRY_DEFAULT = `try ${PORTS.node}`;
 var HTTP_PORT = `that is an HTTP port, such as the console's; ${TRY_DEFAULT}`;
 var USES_TLS = "it closes the connection because it uses TLS: set KV_TLS to your certificate directory";

@@ -2,9 +2,10 @@
 
 import http2 from "node:http2";
 import { Client, credentials, Metadata, type ServiceError, status as Status } from "@grpc/grpc-js";
-import { assert, assertEquals, assertStrictEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertStrictEquals, assertStringIncludes } from "@std/assert";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
+import { createServer } from "node:net";
 import { ExitCode } from "../../../commands/framework/command.ts";
 import { type ErrorCode, KvError, UnreachableError } from "../../../core/platform/errors.ts";
 import type { Method } from "../../../core/platform/ports.ts";
@@ -16,6 +17,7 @@ import {
   errorToStatus,
   PlainStatus,
 } from "../../../core/rpc/errors.ts";
+import { listenAt } from "../../../core/rpc/connections.ts";
 import { kv, routing, WINDOW_BYTES } from "../../../core/rpc/messages.ts";
 import { health } from "../../../core/rpc/server_messages.ts";
 import { Health } from "../../../core/rpc/health.ts";
@@ -28,6 +30,7 @@ import {
   type Reply,
   ReplyBatch,
 } from "../../../proto/gen/kv/v1/kv.ts";
+import { settles } from "../../e2e/harness/process.ts";
 import { batch, key, newTransport, withServer } from "./fixture.ts";
 import { messageWith } from "./messages.ts";
 
@@ -274,6 +277,25 @@ Deno.test("rpc errors: most statuses of grpc-js itself leave the outcome unknown
   assertEquals(codeOf(Status.RESOURCE_EXHAUSTED, "Bandwidth exhausted"), "unreachable");
   assertEquals(codeOf(Status.RESOURCE_EXHAUSTED, "Received message larger than max"), "too-large");
   assertEquals(codeOf(Status.UNIMPLEMENTED, "?"), "refused");
+});
+
+Deno.test("rpc errors: a server of another protocol is named only while a connection to it fails", async () => {
+  const server = createServer((socket) =>
+    socket.on("error", () => {}).resume().end("HTTP/1.1 503 Busy\r\n\r\n")
+  );
+  const address = await listenAt(server, "127.0.0.1:0");
+  const client = newTransport();
+  const failsWith = (wanted: RegExp) =>
+    settles(`${wanted}`, async () => {
+      const error = await client.call(address, kv.get, key("a"), 60_000).catch((error) => error);
+      assertMatch(error.message, wanted);
+    });
+  await failsWith(/that is an HTTP port/);
+  await new Promise((resolve) => server.close(resolve));
+  await failsWith(/connection refused/);
+  client.close();
+  const dropped = { code: Status.UNAVAILABLE, details: "Connection dropped" };
+  assertEquals((errorFromStatus(dropped, address, "redis") as UnreachableError).absence, undefined);
 });
 
 Deno.test("rpc errors: a detail that cannot be read counts as none", () => {
