@@ -3,7 +3,8 @@
 import type { Clock } from "../platform/ports.ts";
 import { isAheadOf, type NodeRef, type UncleanElection, withUncleanElection } from "../ring/ring.ts";
 import type { SlotView } from "../storage/engine.ts";
-import type { InSyncSet, Owner, Progress } from "./progress.ts";
+import type { InSyncSet } from "./in_sync_set.ts";
+import type { Owner, Progress } from "./progress.ts";
 
 /**
  * How long a restarted owner waits to hear from followers outside the in-sync set, before it takes them for

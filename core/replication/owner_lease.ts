@@ -3,7 +3,8 @@
 import type { Config } from "../platform/config.ts";
 import type { Clock } from "../platform/ports.ts";
 import { LEASE_SHARE } from "../platform/timing.ts";
-import type { InSyncSet, Progress } from "./progress.ts";
+import type { InSyncSet } from "./in_sync_set.ts";
+import type { Progress } from "./progress.ts";
 
 /** A larger jump between the monotonic and the wall clock means a suspend, or a step of the wall clock. */
 export const CLOCKS_APART_MS = 50;

@@ -4,16 +4,17 @@ import { known } from "../platform/assert.ts";
 import { messageOf } from "../platform/errors.ts";
 import { Histogram } from "../platform/metrics.ts";
 import { EXTENDED_MS_MAX } from "../platform/own_time.ts";
-import type { Cancel, Clock } from "../platform/ports.ts";
+import type { Cancel } from "../platform/ports.ts";
 import { RunQueue } from "../platform/run_queue.ts";
-import { HEARTBEATS_PER_LEASE, PROPOSAL_HOLD_MS } from "../platform/timing.ts";
+import { HEARTBEATS_PER_LEASE } from "../platform/timing.ts";
 import { inMicrotask } from "../platform/microtask.ts";
+import { type Change, nextChange, type OwnedChange, type Wanted } from "./changes.ts";
 import { Comparison } from "./comparison.ts";
-import type { Election } from "./election.ts";
 import { Link, type LinkParts } from "./link.ts";
 import type { Limits, Progress } from "./progress.ts";
 import { excusedOf, sickMembersOf } from "./sick_followers.ts";
 import { CLOCKS_APART_MS } from "./owner_lease.ts";
+import { Rounds } from "./rounds.ts";
 import type { SlotOwner } from "./slot_owner.ts";
 import { TransferBudget } from "./snapshot_sender.ts";
 import { followersOf, type Placement, placementOf, superfluousOf, withoutMember } from "../ring/placement.ts";
@@ -443,46 +444,6 @@ export class Replicator {
   }
 }
 
-/** A change of a slot's in-sync set or owner. */
-interface Change {
-  readonly kind: ProposalKind;
-  readonly follower: Progress;
-  /** Why the follower has to leave at once. */
-  readonly reason?: string;
-}
-
-/** A change, with the owner that proposes it. */
-export interface OwnedChange extends Change {
-  readonly owner: SlotOwner;
-}
-
-/** The placement that the ring intends for a slot. */
-interface Wanted {
-  /** The intended owner; undefined while no node may be. */
-  readonly owner: NodeRef | undefined;
-  /**
-   * The members of the in-sync set that the placement no longer wants. They can be removed once all intended followers
-   * are in sync.
-   */
-  readonly superfluous: readonly NodeRef[];
-  /** Followers that stay out of the in-sync set because they are slow or full. */
-  readonly excused?: readonly Progress[];
-  /**
-   * The nodes that are leaving the cluster. Their removal from the in-sync set does not wait for a replacement that
-   * cannot be reached, or that is excused.
-   */
-  readonly leaving?: readonly NodeRef[];
-  /** Nodes that are still busy receiving snapshots of other slots. */
-  readonly fetching?: readonly NodeRef[];
-  /** Whether the owner itself is about to stop. */
-  readonly retiring?: boolean;
-  /**
-   * The fewest in-sync replicas that a write needs. The owner lets the in-sync set shrink below this only if reads
-   * would otherwise stay blocked.
-   */
-  readonly minInSync?: number;
-}
-
 function stalledMember({ inSync: { followers }, due }: SlotOwner, limits: Limits, nowMs: number) {
   return followers.find((each) => each.inRing && each.fault(due, limits, followers, nowMs) !== undefined);
 }
@@ -499,165 +460,4 @@ function successorOf(
   const built = able.filter(({ lacksIndexes }) => !lacksIndexes);
   const best = hasIndexes && built.length > 0 ? built : able;
   return (best.find(({ ref }) => sameRef(ref, wanted)) ?? best[0])?.ref;
-}
-
-/** What {@link nextChange} reads of an owner. */
-interface SlotFacts extends Pick<SlotOwner, "inSync" | "due" | "neededLsn" | "state"> {
-  readonly election: Pick<Election, "waitsForCopies" | "isUnrecorded" | "outrunBy">;
-}
-
-/**
- * Returns the next change of its in-sync set or owner that a slot needs. Changes go one at a time, because each makes
- * earlier proposals stale.
- */
-export function nextChange(
-  { inSync: { followers, ringMembers }, due, neededLsn, state, election }: SlotFacts,
-  { owner, superfluous, excused = [], leaving = [], fetching = [], retiring = false, minInSync = 1 }: Wanted,
-  limits: Limits,
-  nowMs: number,
-): Change | undefined {
-  const leader = followers.find(({ counts, phase }) => counts && phase === "ahead");
-  if (leader !== undefined) {
-    return { kind: ProposalKind.HAND_OVER, follower: leader, reason: "its replica is more complete" };
-  }
-  if (election.waitsForCopies || election.outrunBy !== undefined) return undefined;
-  if (election.isUnrecorded) {
-    return {
-      kind: ProposalKind.REMOVE,
-      follower: followers[0]!,
-      reason: "the owner starts an unclean election",
-    };
-  }
-  const isSuperfluous = ({ ref }: Progress) => superfluous.some((other) => sameRef(other, ref));
-  const faultOf = (follower: Progress) => follower.fault(due, limits, followers, nowMs);
-  const isSpare = ringMembers > minInSync;
-  for (const follower of followers) {
-    if (!follower.counts) continue;
-    const isNeeded = follower.inRing && !isSpare;
-    if (isNeeded && (retiring || !follower.blocksReads(nowMs))) continue;
-    // Only a ring with a higher isrSeq voids a proposal, and a removal brings one.
-    const isInVain = !follower.inRing && (follower.isRefused(nowMs) || isSuperfluous(follower));
-    const reason = isInVain ? "it was proposed in vain" : faultOf(follower);
-    if (reason !== undefined) return { kind: ProposalKind.REMOVE, follower, reason };
-  }
-  // Writes would wait for a busy node. That is worth it only if the owner has no other replica.
-  const mayWait = ({ counts, ref }: Progress) =>
-    !counts && ringMembers > 1 && fetching.some((other) => sameRef(other, ref));
-  const isCandidate = (follower: Progress) => !follower.inRing && follower.isReady(neededLsn, nowMs);
-  const isWanted = (follower: Progress) =>
-    !isSuperfluous(follower) && !mayWait(follower) && !excused.includes(follower);
-  const next = followers.find((follower) =>
-    isCandidate(follower) && isWanted(follower) && faultOf(follower) === undefined
-  );
-  if (next !== undefined) return { kind: ProposalKind.ADD, follower: next };
-  // The former owner must stay a member until this one serves, so that it can give up its lease.
-  if (state !== "serving") return undefined;
-  const sick = excused.find(({ counts }) => counts);
-  if (sick !== undefined) {
-    return { kind: ProposalKind.REMOVE, follower: sick, reason: "it has stepped aside" };
-  }
-  const members = followers.filter(({ inRing }) => inRing);
-  const stopping = members.find(({ isStopping }) => isStopping);
-  // Otherwise writes would wait for it. If all nodes stop at once, they stay in sync with each other.
-  if (stopping !== undefined && isSpare && !retiring) {
-    return { kind: ProposalKind.REMOVE, follower: stopping, reason: "its node stops" };
-  }
-  const missing = followers.filter(({ inRing }) => !inRing);
-  const staysOut = (follower: Progress) => follower.isDown(nowMs) || excused.includes(follower);
-  // The slot keeps a second replica.
-  const mayLeave = missing.every(staysOut) && !members.every(isSuperfluous);
-  const leavesEarly = (member: Progress) => mayLeave && leaving.some((ref) => sameRef(ref, member.ref));
-  const removable = members.find((member) =>
-    isSuperfluous(member) && (missing.length === 0 || leavesEarly(member))
-  );
-  if (removable !== undefined) return { kind: ProposalKind.REMOVE, follower: removable };
-  const successor = members.find((member) =>
-    sameRef(member.ref, owner) && !member.isRefused(nowMs) && !member.isStopping
-  );
-  return successor && { kind: ProposalKind.HAND_OVER, follower: successor };
-}
-
-/**
- * The interval between rounds of proposals that are not urgent. Each new ring costs every process some work, and the
- * coordinator an fsync.
- */
-const ROUND_MS = 500;
-
-/**
- * Batches changes that are not urgent, so that many slots cost one write of the ring: hand-overs, removals of
- * superfluous replicas and, while snapshots are in progress, additions.
- */
-export class Rounds {
-  #nextMs = 0;
-  /**
-   * Whether the master replied to the last proposals. If not, no batch of hand-overs is begun, since it would hold off
-   * writes in vain.
-   */
-  isAnswered = true;
-  /**
-   * Since when the current batch of changes waits for the followers that are to take slots over to catch up, or
-   * undefined if no batch is waiting.
-   */
-  #openedMs: number | undefined;
-  /** The owners whose writes the waiting batch holds off. */
-  readonly #held = new Set<SlotOwner>();
-
-  constructor(private readonly clock: Clock) {}
-
-  /** Whether a batch of changes waits for followers to catch up, and must be checked again soon. */
-  get open(): boolean {
-    return this.#openedMs !== undefined;
-  }
-
-  /**
-   * Returns the changes to propose to the master now: the urgent ones, and the others if their batch is due. It holds
-   * off writes to the slots that are to be handed over.
-   */
-  due(changes: readonly OwnedChange[], transferring: boolean): readonly OwnedChange[] {
-    const nowMs = this.clock.monotonicMs();
-    const urgent = changes.filter(({ kind, reason, owner, follower }) => {
-      const isUrgentJoin = kind === ProposalKind.ADD && (!transferring || owner.joining === follower);
-      return reason !== undefined || isUrgentJoin;
-    });
-    const handOvers = changes.filter(({ kind }) => kind === ProposalKind.HAND_OVER);
-    this.#endNeedlessHolds(handOvers);
-    if (urgent.length === changes.length) this.#close();
-    const mayBegin = this.isAnswered && nowMs >= this.#nextMs;
-    if (urgent.length === changes.length || !(this.open || mayBegin)) return urgent;
-    this.#openedMs ??= nowMs;
-    // No slot is held for longer because another one is slow.
-    const waitMs = Math.min(...handOvers.map(({ follower }) => follower.handOverWaitMs));
-    for (const { owner } of handOvers) {
-      if (!owner.held) owner.hold(waitMs + PROPOSAL_HOLD_MS);
-      this.#held.add(owner);
-    }
-    const late = handOvers.filter(({ owner, follower }) => !isComplete(owner, follower));
-    if (late.length > 0 && nowMs < this.#openedMs + waitMs) return urgent;
-    // The round goes ahead without them, and their writes resume.
-    for (const { owner, follower } of late) {
-      follower.missedHandOver(nowMs);
-      owner.endHold();
-    }
-    this.#close();
-    this.#nextMs = nowMs + ROUND_MS;
-    return changes.filter((change) => !late.includes(change));
-  }
-
-  /** Lets writes resume in the slots whose hand-overs are no longer due. */
-  #endNeedlessHolds(handOvers: readonly OwnedChange[]): void {
-    for (const owner of this.#held.difference(new Set(handOvers.map(({ owner }) => owner)))) {
-      this.#held.delete(owner);
-      owner.endHold();
-    }
-  }
-
-  #close(): void {
-    this.#openedMs = undefined;
-    this.#held.clear();
-  }
-}
-
-/** Whether the successor has the owner's whole log, and no write is in flight. */
-function isComplete(owner: SlotOwner, successor: Progress): boolean {
-  return owner.idle && successor.ackedLsn === owner.lastLsn;
 }

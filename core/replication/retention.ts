@@ -1,7 +1,7 @@
 /** Decides which committed records an owner keeps in its backlog, and for how long. */
 
 import type { Cancel } from "../platform/ports.ts";
-import type { InSyncSet } from "./progress.ts";
+import type { InSyncSet } from "./in_sync_set.ts";
 import type { Engine } from "../storage/engine.ts";
 import { Backlog } from "../storage/log/backlog.ts";
 import type { EncodedRecord } from "../storage/log/record.ts";

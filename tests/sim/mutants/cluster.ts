@@ -388,15 +388,15 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a handover before the successor is in sync",
-    file: "core/replication/replicator.ts",
+    file: "core/replication/changes.ts",
     find: "members.find((member) =>\n    sameRef(member.ref, owner)",
     replace: 'followers.find((member) =>\n    member.phase === "streaming" && sameRef(member.ref, owner)',
     also: [{
-      file: "core/replication/replicator.ts",
+      file: "core/replication/changes.ts",
       find: "!follower.inRing && follower.isReady(neededLsn, nowMs);",
       replace: "!follower.inRing && follower.isReady(neededLsn, nowMs) && !sameRef(follower.ref, owner);",
     }, {
-      file: "core/replication/replicator.ts",
+      file: "core/replication/rounds.ts",
       find: "return owner.idle && successor.ackedLsn === owner.lastLsn;",
       replace: 'return owner.idle && successor.phase === "streaming";',
     }, {

@@ -21,7 +21,7 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a stop shrinks the in-sync set to one",
-    file: "core/replication/replicator.ts",
+    file: "core/replication/changes.ts",
     find: "if (stopping !== undefined && isSpare && !retiring) {",
     replace: "if (stopping !== undefined && !retiring) {",
     why: "two machines with all writes do not serve",
@@ -109,7 +109,7 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core", { test: SHUTDOWN_TEST }, [
     [
       "a member that minInSync needs is removed like any other",
-      "replication/replicator.ts",
+      "replication/changes.ts",
       "if (isNeeded && (retiring || !follower.blocksReads(nowMs))) continue;",
       "",
       "a complete replica may not lead",

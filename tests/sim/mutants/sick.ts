@@ -126,7 +126,7 @@ export const SICK_MUTANTS: readonly Mutant[] = [
   ]]),
   ...mutantsOf("core", { test: STRAGGLERS, filter: "a drain ends" }, [[
     "straggler: a drain waits for it to rejoin",
-    "replication/replicator.ts",
+    "replication/changes.ts",
     "follower.isDown(nowMs) || excused.includes(follower)",
     "follower.isDown(nowMs)",
     "the drain never ends",
@@ -140,13 +140,13 @@ export const SICK_MUTANTS: readonly Mutant[] = [
   ]]),
   ...mutantsOf("core", { test: "tests/unit/replication/progress_test.ts", filter: "rounds" }, [[
     "straggler: a hold outlives its hand-over",
-    "replication/replicator.ts",
+    "replication/rounds.ts",
     "    this.#endNeedlessHolds(handOvers);",
     "",
     "writes wait for over a second in vain",
   ], [
     "straggler: the slowest hand-over holds all others",
-    "replication/replicator.ts",
+    "replication/rounds.ts",
     "Math.min(...handOvers",
     "Math.max(...handOvers",
     "slots with prompt replicas pause for over a second",

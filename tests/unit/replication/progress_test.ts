@@ -4,8 +4,10 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Uncommitted } from "../../../core/replication/pending.ts";
-import { DueMarks, forkOf, InSyncSet, type Owner, Progress } from "../../../core/replication/progress.ts";
-import { nextChange, type OwnedChange, Rounds } from "../../../core/replication/replicator.ts";
+import { InSyncSet } from "../../../core/replication/in_sync_set.ts";
+import { DueMarks, forkOf, type Owner, Progress } from "../../../core/replication/progress.ts";
+import { nextChange, type OwnedChange } from "../../../core/replication/changes.ts";
+import { Rounds } from "../../../core/replication/rounds.ts";
 import { chooseForgotten, forgetRecord } from "../../../core/replication/retries.ts";
 import { SlotOwner } from "../../../core/replication/slot_owner.ts";
 import type { NodeRef, SlotEntry } from "../../../core/ring/ring.ts";
