@@ -5,7 +5,7 @@ import { parseExpression } from "./aggregate/expression.ts";
 import { checkPath } from "./documents.ts";
 import { DEFAULT_LANGUAGE, type Language, parseLanguage } from "./language_names.ts";
 import { DIMENSIONS_MAX, FIELDS_MAX } from "./limits.ts";
-import { folded } from "./text.ts";
+import { folded, unfolded } from "./text.ts";
 import { amountOf, refuse, shown, unsupported, Words } from "./words.ts";
 
 const FIELD_TYPES = ["TEXT", "TAG", "NUMERIC", "VECTOR", "GEO"] as const;
@@ -81,7 +81,7 @@ export interface Definition {
   readonly prefixes: readonly string[];
   /** The factor by which all scores are multiplied. */
   readonly score: number;
-  /** The index's stop words, or undefined for the default list. */
+  /** The index's stop words in folded form, or undefined for the default list. */
   readonly stopWords: readonly string[] | undefined;
   /** The expression that a document must satisfy to be in the index, if there is one. */
   readonly filter: string | undefined;
@@ -312,7 +312,8 @@ export function newerOptionWords(definition: Definition): string[] {
  */
 export function definingCalls(definition: Definition): string[][] {
   const { name, on, fields } = definition;
-  const calls = [["ft.create", ...createWords({ ...definition, fields: [] })]];
+  const stopWords = definition.stopWords?.map(unfolded);
+  const calls = [["ft.create", ...createWords({ ...definition, stopWords, fields: [] })]];
   for (const [i, field] of fields.entries()) {
     if (i > 0 && isOptionOf(fields[i - 1]!, field.identifier, on)) {
       calls.push(["ft.alter", name, "SCHEMA", "ADD"]);

@@ -6,6 +6,7 @@ import type { Definition, Field } from "./definition.ts";
 import type { IndexStatistics } from "./index/statistics.ts";
 import { DEFAULT_LANGUAGE } from "./language_names.ts";
 import { CURSORS_MAX } from "./limits.ts";
+import { unfolded } from "./text.ts";
 
 const MEGABYTE = 1 << 20;
 
@@ -81,7 +82,7 @@ export function infoReply(
       index_capacity: CURSORS_MAX,
       index_total: cursors("ofIndex"),
     }),
-    ...definition.stopWords === undefined ? {} : { stopwords_list: definition.stopWords },
+    ...definition.stopWords === undefined ? {} : { stopwords_list: definition.stopWords.map(unfolded) },
     total_index_memory_sz_mb: doubleReply(sum("bytes") / MEGABYTE),
     "Index Errors": record({
       "indexing failures": sum("failures"),

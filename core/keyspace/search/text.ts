@@ -10,6 +10,7 @@ export const DEFAULT_STOP_WORDS: readonly string[] = (
 ).split(" ");
 
 const NON_ASCII = /[\x80-\xff]/;
+const SIGMA = binaryFromText("σ");
 
 /** Applies a function of Unicode text to a binary string. Bytes that are no UTF-8 stay as they are. */
 export function throughUnicode(text: string, change: (text: string) => string): string {
@@ -18,13 +19,34 @@ export function throughUnicode(text: string, change: (text: string) => string): 
   return decoded === undefined ? text : binaryFromText(change(decoded));
 }
 
-/** JavaScript lowers a sigma by its place in the word, which differs between a word and its prefix. So both forms count as one. */
-const toLowerCase = (text: string) => text.toLowerCase().replaceAll("ς", "σ");
+/** The text with its ASCII letters in lower case. `toLowerCase` would also change bytes of UTF-8. */
+export function asciiLowered(text: string): string {
+  return text.replaceAll(/[A-Z]+/g, (letters) => letters.toLowerCase());
+}
 
-/** The text in lower case. If it is no UTF-8, only its ASCII letters change. */
+/** The text in lower case, as a reply shows it. If it is no UTF-8, only its ASCII letters change. */
+export function lowered(text: string): string {
+  if (!NON_ASCII.test(text)) return text.toLowerCase();
+  return throughUnicode(asciiLowered(text), (decoded) => decoded.toLowerCase());
+}
+
+/**
+ * The form in which words and tags are matched: lower case, with one form of the Greek sigma. Its spelling depends on
+ * its place in the word, which differs between a word and its prefix. So this form is not for replies.
+ */
 export function folded(text: string): string {
   if (!NON_ASCII.test(text)) return text.toLowerCase();
-  return throughUnicode(text.replaceAll(/[A-Z]+/g, toLowerCase), toLowerCase);
+  return throughUnicode(asciiLowered(text), (decoded) => decoded.toLowerCase().replaceAll("ς", "σ"));
+}
+
+/** Whether texts that differ in lower case can have this folded form. */
+export function hasSigma(text: string): boolean {
+  return text.includes(SIGMA);
+}
+
+/** Spells a folded word by the rule of Greek, which gives a sigma at its end the final form. */
+export function unfolded(word: string): string {
+  return throughUnicode(word, (decoded) => decoded.replaceAll("σ", "Σ").toLowerCase());
 }
 
 /** Protects punctuation and blanks with backslashes. */

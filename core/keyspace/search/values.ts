@@ -3,6 +3,8 @@
 import { doubleOf } from "../redis/numbers.ts";
 import type { Reply } from "../redis/reply.ts";
 
+const LEADING_BLANKS = /^[\t-\r ]+/;
+
 export type Value = string | number | null | Value[];
 
 /** A value that survives `JSON.stringify`, which would lose infinities and NaN. */
@@ -32,16 +34,44 @@ export function numberText(value: number, digits = 12): string {
   if (Number.isNaN(value)) return "nan";
   if (!Number.isFinite(value)) return value > 0 ? "inf" : "-inf";
   const trimmed = (text: string) => text.includes(".") ? text.replace(/\.?0*$/, "") : text;
-  const [mantissa, power] = value.toExponential(digits - 1).split("e") as [string, string];
+  const scientific = halfRoundedDown(value, digits) ?? value.toExponential(digits - 1);
+  const [mantissa, power] = scientific.split("e") as [string, string];
   const exponent = Number(power);
-  if (exponent >= -4 && exponent < digits) return trimmed(value.toFixed(digits - 1 - exponent));
-  return `${trimmed(mantissa)}e${power[0]}${power.slice(1).padStart(2, "0")}`;
+  if (exponent < -4 || exponent >= digits) {
+    return `${trimmed(mantissa)}e${power[0]}${power.slice(1).padStart(2, "0")}`;
+  }
+  const sign = value < 0 ? "-" : "";
+  const figures = mantissa.slice(sign.length).replace(".", "");
+  if (exponent < 0) return trimmed(`${sign}0.${"0".repeat(-exponent - 1)}${figures}`);
+  return trimmed(`${sign}${figures.slice(0, exponent + 1)}.${figures.slice(exponent + 1)}`);
 }
 
-/** The value as a number, if it is one or spells one. */
+/**
+ * Cuts a number to `digits` digits in scientific notation, if the last of them is even and exactly a half follows. C rounds
+ * such a number to even, and JavaScript away from zero.
+ */
+function halfRoundedDown(value: number, digits: number): string | undefined {
+  // A number with more binary places has over 18 significant digits.
+  if (!Number.isInteger(value * 2 ** 26)) return undefined;
+  const [mantissa, power] = value.toExponential(100).split("e") as [string, string];
+  const end = mantissa.indexOf(".") + digits;
+  return /^[02468]50*$/.test(mantissa.slice(end - 1)) ? `${mantissa.slice(0, end)}e${power}` : undefined;
+}
+
+/** The value as a number, if it is one or spells one. As in Redis, blanks may stand before it. */
 export function numberOf(value: Value | undefined): number | undefined {
-  if (typeof value === "string") return doubleOf(value);
+  if (typeof value === "string") return doubleOf(value.replace(LEADING_BLANKS, ""));
   return typeof value === "number" ? value : undefined;
+}
+
+/**
+ * The value as a number to calculate with. Unlike {@link numberOf} it takes the text `nan`, which in a comparison would
+ * equal every number.
+ */
+export function operandOf(value: Value): number | undefined {
+  const number = numberOf(value);
+  if (number !== undefined || typeof value !== "string") return number;
+  return /^[-+]?nan$/i.test(value.replace(LEADING_BLANKS, "")) ? NaN : undefined;
 }
 
 /** The value as text. */

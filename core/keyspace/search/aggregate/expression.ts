@@ -2,7 +2,7 @@
 
 import { DEPTH_MAX, QUERY_BYTES_MAX, TOKENS_MAX } from "../limits.ts";
 import { unescaped } from "../text.ts";
-import { compareValues, numberOf, type Value } from "../values.ts";
+import { compareValues, numberOf, operandOf, type Value } from "../values.ts";
 import { type Fuel, refuse, shown, syntaxError, unsupported } from "../words.ts";
 import { FUNCTIONS } from "./functions.ts";
 
@@ -43,7 +43,7 @@ export function isTrue(value: Value): boolean {
 type Operator = (left: Evaluate, right: Evaluate, place: Place) => Evaluate;
 
 function arithmetic(calculate: (a: number, b: number) => number): Operator {
-  const operand = (value: Value) => numberOf(value) ?? refuse("Error converting an operand to a number");
+  const operand = (value: Value) => operandOf(value) ?? refuse("Error converting an operand to a number");
   return (left, right) => (row, fuel) => calculate(operand(left(row, fuel)), operand(right(row, fuel)));
 }
 
@@ -56,24 +56,26 @@ function comparison(holds: (order: number) => boolean): Operator {
   };
 }
 
-/** Whether one value is a number, and the other does not spell one. */
+/** Whether one value is a number, and the other does not spell one. Null is less than every number. */
 function areUnordered(a: Value, b: Value): boolean {
+  if (a === null || b === null) return false;
   if (typeof a === "number") return numberOf(b) === undefined;
   return typeof b === "number" && numberOf(a) === undefined;
 }
 
 const NOT_PRECEDENCE = 3;
+const COMPARISON_PRECEDENCE = 4;
 const POWER_PRECEDENCE = 7;
 /** The binary operators and their precedence. */
 const OPERATORS = new Map<string, readonly [number, Operator]>([
   ["||", [1, (left, right) => (row, fuel) => Number(isTrue(left(row, fuel)) || isTrue(right(row, fuel)))]],
   ["&&", [2, (left, right) => (row, fuel) => Number(isTrue(left(row, fuel)) && isTrue(right(row, fuel)))]],
-  ["==", [4, comparison((order) => order === 0)]],
-  ["!=", [4, comparison((order) => order !== 0)]],
-  ["<", [4, comparison((order) => order < 0)]],
-  ["<=", [4, comparison((order) => order <= 0)]],
-  [">", [4, comparison((order) => order > 0)]],
-  [">=", [4, comparison((order) => order >= 0)]],
+  ["==", [COMPARISON_PRECEDENCE, comparison((order) => order === 0)]],
+  ["!=", [COMPARISON_PRECEDENCE, comparison((order) => order !== 0)]],
+  ["<", [COMPARISON_PRECEDENCE, comparison((order) => order < 0)]],
+  ["<=", [COMPARISON_PRECEDENCE, comparison((order) => order <= 0)]],
+  [">", [COMPARISON_PRECEDENCE, comparison((order) => order > 0)]],
+  [">=", [COMPARISON_PRECEDENCE, comparison((order) => order >= 0)]],
   ["+", [5, arithmetic((a, b) => a + b)]],
   ["-", [5, arithmetic((a, b) => a - b)]],
   ["*", [6, arithmetic((a, b) => a * b)]],
@@ -82,10 +84,19 @@ const OPERATORS = new Map<string, readonly [number, Operator]>([
   ["^", [POWER_PRECEDENCE, arithmetic(Math.pow)]],
 ]);
 
-/** Parses one expression. */
-export function parseExpression(text: string, place: Place = "stage"): Expression {
+/**
+ * Parses one expression.
+ *
+ * @param isNumericText whether a property is a NUMERIC field that the row has as text. Such a text counts as a number
+ * beside another property, as a condition under `!`, and where a function needs a number.
+ */
+export function parseExpression(
+  text: string,
+  place: Place = "stage",
+  isNumericText: (property: string) => boolean = () => false,
+): Expression {
   if (text.length > QUERY_BYTES_MAX) refuse(`an expression has at most ${QUERY_BYTES_MAX} bytes`);
-  const parser = new Parser(text, place);
+  const parser = new Parser(text, place, isNumericText);
   const evaluate = parser.expression(0, 0);
   parser.expect("");
   return { evaluate, properties: [...parser.properties], fuel: parser.tokens * TOKEN_FUEL };
@@ -97,8 +108,16 @@ class Parser {
   /** The next token, which is empty at the end, and where it ends. */
   #token = "";
   #end = 0;
+  /** The name of each operand that is only a property. */
+  readonly #names = new Map<Evaluate, string>();
+  /** Whether the next token stands under an odd number of `!`. */
+  #isNegated = false;
 
-  constructor(private readonly text: string, private readonly place: Place) {
+  constructor(
+    private readonly text: string,
+    private readonly place: Place,
+    private readonly isNumericText: (property: string) => boolean,
+  ) {
     this.#next();
   }
 
@@ -108,7 +127,7 @@ class Parser {
 
   expression(above: number, depth: number): Evaluate {
     if (depth > DEPTH_MAX) refuse(`an expression nests at most ${DEPTH_MAX} levels`);
-    const first = this.#operand(depth + 1);
+    let first = this.#operand(depth + 1);
     // A chain is evaluated in a loop, since a filter may have thousands of alternatives.
     const links: Evaluate[] = [];
     let sofar: Value = null;
@@ -116,7 +135,13 @@ class Parser {
       const [precedence, operator] = OPERATORS.get(this.#token) ?? [0];
       if (operator === undefined || precedence <= above) break;
       this.#next();
-      const right = this.expression(precedence === POWER_PRECEDENCE ? precedence - 1 : precedence, depth + 1);
+      let right = this.expression(precedence === POWER_PRECEDENCE ? precedence - 1 : precedence, depth + 1);
+      const comparesProperties = precedence === COMPARISON_PRECEDENCE && links.length === 0 &&
+        this.#names.has(first) && this.#names.has(right);
+      if (comparesProperties || (precedence < NOT_PRECEDENCE && this.#isNegated)) {
+        if (links.length === 0) first = this.#asNumber(first);
+        right = this.#asNumber(right);
+      }
       links.push(operator(() => sofar, right, this.place));
     }
     if (links.length === 0) return first;
@@ -135,39 +160,57 @@ class Parser {
       this.expect(")");
       return inner;
     }
-    if (token === "!") {
-      const inner = this.expression(NOT_PRECEDENCE, depth);
-      return (row, fuel) => Number(!isTrue(inner(row, fuel)));
-    }
+    if (token === "!") return this.#negation(depth);
     if (token === "-" || token === "+") {
       return OPERATORS.get(token)![1](() => 0, this.expression(POWER_PRECEDENCE, depth), this.place);
     }
-    if (token.startsWith("@")) {
-      const name = this.#property(token);
-      if (this.place === "index") return (row) => row.has(name) ? row.get(name)! : MISSING;
-      return (row) =>
-        row.has(name)
-          ? row.get(name)!
-          : refuse(`Could not find the value of ${shown(name)}; test it with exists()`);
-    }
+    if (token.startsWith("@")) return this.#property(unescaped(token.slice(1)));
     if (this.#accept("(")) return this.#call(token.toLowerCase(), depth);
     if (token.toUpperCase() === "NULL") return () => null;
     const value = /^["']/.test(token) ? unescaped(token.slice(1, -1)) : numberOf(token) ?? this.#fail();
     return () => value;
   }
 
-  #property(token: string): string {
-    const name = unescaped(token.slice(1));
+  #negation(depth: number): Evaluate {
+    this.#isNegated = !this.#isNegated;
+    const operand = this.expression(NOT_PRECEDENCE, depth);
+    const inner = this.#isNegated ? this.#asNumber(operand) : operand;
+    this.#isNegated = !this.#isNegated;
+    return (row, fuel) => Number(!isTrue(inner(row, fuel)));
+  }
+
+  #property(name: string): Evaluate {
+    const missing = this.place === "index"
+      ? () => MISSING
+      : () => refuse(`Could not find the value of ${shown(name)}; test it with exists()`);
+    const evaluate: Evaluate = (row) => row.has(name) ? row.get(name)! : missing();
     this.properties.add(name);
-    return name;
+    this.#names.set(evaluate, name);
+    return evaluate;
+  }
+
+  /** Makes an operand give a number if it is the text of a NUMERIC field. Any other operand stays as it is. */
+  #asNumber(operand: Evaluate): Evaluate {
+    const name = this.#names.get(operand);
+    if (name === undefined || !this.isNumericText(name)) return operand;
+    return (row, fuel) => {
+      const value = operand(row, fuel);
+      return numberOf(value) ?? value;
+    };
+  }
+
+  /** The function `exists`. A null exists, and so does the result of any expression that does not fail. */
+  #existence(operand: Evaluate): Evaluate {
+    const name = this.#names.get(operand);
+    if (name !== undefined) return (row) => Number(row.has(name));
+    return (row, fuel) => Number(operand(row, fuel) !== MISSING);
   }
 
   #call(name: string, depth: number): Evaluate {
     if (name === "exists") {
-      if (!this.#token.startsWith("@")) this.#fail();
-      const property = this.#property(this.#next());
+      const operand = this.expression(0, depth);
       this.expect(")");
-      return (row) => Number((row.get(property) ?? null) !== null);
+      return this.#existence(operand);
     }
     const args: Evaluate[] = [];
     while (!this.#accept(")")) {
@@ -181,6 +224,7 @@ class Parser {
     if (args.length < builtin.min || args.length > builtin.max) {
       refuse(`Function ${shown(name)} does not take ${args.length} arguments`);
     }
+    for (let i = builtin.numbersFrom ?? args.length; i < args.length; i++) args[i] = this.#asNumber(args[i]!);
     return (row, fuel) => {
       const values = args.map((arg) => arg(row, fuel));
       if (values.includes(MISSING)) refuse(`An argument of ${shown(name)} is missing`);

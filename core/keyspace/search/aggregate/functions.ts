@@ -4,22 +4,19 @@ import { type Point, pointOf } from "../../redis/geo/grid.ts";
 import { distanceBetween } from "../../redis/geo/shapes.ts";
 import { COMPUTED_BYTES_MAX } from "../limits.ts";
 import { pointIn } from "../points.ts";
-import { folded, throughUnicode } from "../text.ts";
-import { numberOf, textOf, type Value } from "../values.ts";
-import { refuse, shown, unsupported } from "../words.ts";
+import { lowered, throughUnicode } from "../text.ts";
+import { numberOf, operandOf, textOf, type Value } from "../values.ts";
+import { refuse, shown } from "../words.ts";
+import { DAY_SECONDS, dayOfYear, TIME_CONVERSION, timeText } from "./times.ts";
 
 /** A function, and how many arguments it takes. */
 export interface Builtin {
   readonly min: number;
   readonly max: number;
+  /** The position of the first argument that must be a number, and not a text that spells one. */
+  readonly numbersFrom?: number;
   call(args: readonly Value[]): Value;
 }
-
-const DAY_SECONDS = 86_400;
-const WEEKDAYS = "Sunday Monday Tuesday Wednesday Thursday Friday Saturday".split(" ");
-const MONTHS = "January February March April May June July August September October November December".split(
-  " ",
-);
 
 function ofOne(call: (value: Value) => Value): Builtin {
   return { min: 1, max: 1, call: ([value]) => call(value!) };
@@ -35,23 +32,20 @@ function ofText(call: (text: string) => string): Builtin {
 
 /** The date of a Unix time in seconds, if it is one. */
 function dateOf(value: Value): Date | undefined {
-  const date = new Date(Math.floor(numberOf(value) ?? NaN) * 1000);
-  return date.getTime() >= 0 ? date : undefined;
+  const date = new Date(Math.trunc(numberOf(value) ?? NaN) * 1000);
+  return Number.isNaN(date.getTime()) ? undefined : date;
 }
 
+/** As in Redis, these functions give null before 1970. */
 function ofDate(call: (date: Date) => number): Builtin {
   return ofOne((value) => {
     const date = dateOf(value);
-    return date === undefined ? null : call(date);
+    return date === undefined || numberOf(value)! < 0 ? null : call(date);
   });
 }
 
 function roundedDown(seconds: number): Builtin {
   return ofDate((date) => Math.floor(date.getTime() / 1000 / seconds) * seconds);
-}
-
-function dayOfYear(date: Date): number {
-  return Math.floor((date.getTime() - Date.UTC(date.getUTCFullYear())) / 1000 / DAY_SECONDS);
 }
 
 function textArgument(value: Value | undefined, name: string): string {
@@ -60,11 +54,11 @@ function textArgument(value: Value | undefined, name: string): string {
     : refuse(`Invalid type for an argument of ${name}: it needs a string`);
 }
 
-/** Replaces each `%` and the letter behind it. Functions can nest, so the result's size is checked as it grows. */
-function filledIn(format: string, valueOf: (letter: string) => string): string {
+/** Replaces each conversion, such as `%s`. Functions can nest, so the result's size is checked as it grows. */
+function filledIn(format: string, conversions: RegExp, valueOf: (conversion: string) => string): string {
   let bytes = format.length;
-  return format.replaceAll(/%(.?)/gs, (_, letter: string) => {
-    const text = letter === "%" ? "%" : valueOf(letter);
+  return format.replaceAll(conversions, (conversion) => {
+    const text = conversion === "%%" ? "%" : valueOf(conversion);
     bytes += text.length;
     if (bytes > COMPUTED_BYTES_MAX) {
       refuse(`an expression makes texts of at most ${COMPUTED_BYTES_MAX} bytes`);
@@ -73,32 +67,17 @@ function filledIn(format: string, valueOf: (letter: string) => string): string {
   });
 }
 
-/** C's `strftime` in UTC, for the common letters. */
-function timeText(date: Date, format: string): string {
-  const two = (number: number) => String(number).padStart(2, "0");
-  const parts: Record<string, () => string> = {
-    Y: () => String(date.getUTCFullYear()),
-    y: () => two(date.getUTCFullYear() % 100),
-    m: () => two(date.getUTCMonth() + 1),
-    d: () => two(date.getUTCDate()),
-    H: () => two(date.getUTCHours()),
-    M: () => two(date.getUTCMinutes()),
-    S: () => two(date.getUTCSeconds()),
-    j: () => String(dayOfYear(date) + 1).padStart(3, "0"),
-    A: () => WEEKDAYS[date.getUTCDay()]!,
-    a: () => WEEKDAYS[date.getUTCDay()]!.slice(0, 3),
-    B: () => MONTHS[date.getUTCMonth()]!,
-    b: () => MONTHS[date.getUTCMonth()]!.slice(0, 3),
-    s: () => String(date.getTime() / 1000),
-    F: () => timeText(date, "%Y-%m-%d"),
-    T: () => timeText(date, "%H:%M:%S"),
-  };
-  return filledIn(format, (letter) => parts[letter]?.() ?? unsupported(`${shown(`%${letter}`)} of timefmt`));
+/** As in Redis, an empty result is null. */
+function timefmt([time, template = "%FT%TZ"]: readonly Value[]): Value {
+  const date = dateOf(time!);
+  if (date === undefined) return null;
+  const format = textArgument(template, "timefmt");
+  return filledIn(format, TIME_CONVERSION, (conversion) => timeText(date, conversion)) || null;
 }
 
 function format([template, ...values]: readonly Value[]): string {
-  return filledIn(textArgument(template, "format"), (letter) => {
-    if (letter !== "s") refuse("Unknown format specifier passed");
+  return filledIn(textArgument(template, "format"), /%.?/gs, (conversion) => {
+    if (conversion !== "%s") refuse("Unknown format specifier passed");
     const value = values.shift();
     if (value === undefined) refuse("Not enough arguments for format");
     return value === null ? "(null)" : textOf(value);
@@ -172,11 +151,13 @@ export const FUNCTIONS: ReadonlyMap<string, Builtin> = new Map(Object.entries<Bu
   log: ofNumber(Math.log),
   log2: ofNumber(Math.log2),
   sqrt: ofNumber(Math.sqrt),
-  lower: ofText(folded),
+  lower: ofText(lowered),
   upper: ofText((text) => throughUnicode(text, (decoded) => decoded.toUpperCase())),
   strlen: ofOne((value) => textArgument(value, "strlen").length),
   to_str: ofOne(textOf),
-  to_number: ofOne((value) => numberOf(value) ?? refuse(`to_number: cannot convert ${shown(textOf(value))}`)),
+  to_number: ofOne((value) =>
+    operandOf(value) ?? refuse(`to_number: cannot convert ${shown(textOf(value))}`)
+  ),
   startswith: {
     min: 2,
     max: 2,
@@ -184,18 +165,11 @@ export const FUNCTIONS: ReadonlyMap<string, Builtin> = new Map(Object.entries<Bu
       Number(textArgument(text, "startswith").startsWith(textArgument(start, "startswith"))),
   },
   contains: { min: 2, max: 2, call: occurrences },
-  substr: { min: 3, max: 3, call: substring },
+  substr: { min: 3, max: 3, numbersFrom: 1, call: substring },
   format: { min: 1, max: Infinity, call: format },
   split: { min: 1, max: 3, call: split },
-  geodistance: { min: 2, max: 4, call: geodistance },
-  timefmt: {
-    min: 1,
-    max: 2,
-    call([time, template = "%FT%TZ"]) {
-      const date = dateOf(time!);
-      return date === undefined ? null : timeText(date, textArgument(template, "timefmt"));
-    },
-  },
+  geodistance: { min: 2, max: 4, numbersFrom: 0, call: geodistance },
+  timefmt: { min: 1, max: 2, call: timefmt },
   minute: roundedDown(60),
   hour: roundedDown(3600),
   day: roundedDown(DAY_SECONDS),

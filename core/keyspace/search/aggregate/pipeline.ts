@@ -3,6 +3,7 @@
 import { type Definition, type Field, fieldNamed } from "../definition.ts";
 import { CURSOR_IDLE_MS_MAX, QUERY_BYTES_MAX, ROWS_MAX, STAGES_MAX } from "../limits.ts";
 import { type Column, columnOf, namedSources } from "../query/columns.ts";
+import { asciiLowered } from "../text.ts";
 import { refuse, shown, type Words } from "../words.ts";
 import { type Expression, parseExpression } from "./expression.ts";
 import { propertyOf, reducerOf } from "./reducers.ts";
@@ -172,7 +173,7 @@ export class PipelineParser {
       const kind = words.value("REDUCE").toUpperCase();
       const args = words.list("REDUCE");
       const reducer = reducerOf(kind, args);
-      const generated = `__generated_alias${kind}${args.map(propertyOf).join(",")}`.toLowerCase();
+      const generated = asciiLowered(`__generated_alias${kind}${args.map(propertyOf).join(",")}`);
       const name = words.accept("as") ? words.value("AS") : generated;
       if (names.has(name)) refuse(`Property ${shown(name)} specified more than once`);
       names.add(name);

@@ -6,11 +6,11 @@ import type { Steps } from "../../steps.ts";
 import type { Field } from "../definition.ts";
 import type { Language } from "../language_names.ts";
 import { stemFuelOf, STEMMED_BYTES_MIN, stemOf } from "../stems.ts";
-import { folded, partsOf } from "../text.ts";
+import { folded, hasSigma, lowered, partsOf } from "../text.ts";
 import { Arena } from "./arena.ts";
 import { Dictionary } from "./dictionary.ts";
 import type { Allowance, FieldContents } from "./extract.ts";
-import { bitOf, missingMark, SHARED_BIT, wordMark } from "./marks.ts";
+import { bitOf, missingMark, SHARED_BIT, spellingMark, wordMark } from "./marks.ts";
 import { PackedText } from "./packed_text.ts";
 import { Occurrences, type Postings } from "./postings.ts";
 import type { FieldIndex, Tables } from "./tables.ts";
@@ -125,7 +125,7 @@ export class Insertion {
       yield* index.vectors!.add(pace, id, vector);
       if (pace.isDueAfter(1 + vector.bytes.length / VECTOR_BYTES_PER_FUEL)) yield;
     }
-    if (texts.length > 0) index.sortTexts?.set(id, flags.includes("UNF") ? texts[0]! : folded(texts[0]!));
+    if (texts.length > 0) index.sortTexts?.set(id, flags.includes("UNF") ? texts[0]! : lowered(texts[0]!));
     if (flags.includes("NOINDEX")) return;
     for (let i = 0; i < texts.length; i++) {
       if (type === "TAG") yield* this.#addTags(field, index.tags!, texts[i]!);
@@ -138,9 +138,12 @@ export class Insertion {
 
   *#addTags({ separator, flags }: Field, tags: Postings, text: string): Steps<void> {
     const found = this.#foundIn(tags);
+    const keepsCase = flags.includes("CASESENSITIVE");
     for (const tag of separator === "" ? [text] : partsOf(text, separator)) {
       if (tag !== "" || flags.includes("INDEXEMPTY")) {
-        this.#note(tags, found, flags.includes("CASESENSITIVE") ? tag : folded(tag));
+        const term = keepsCase ? tag : folded(tag);
+        this.#note(tags, found, term);
+        if (!keepsCase && hasSigma(term)) this.#mark(spellingMark(tags.name, lowered(tag)));
       }
       if (this.pace.isDueAfter(TAG_FUEL)) yield;
     }

@@ -1,4 +1,4 @@
-/** How an index records in which fields a word occurs, and which fields a document lacks. */
+/** How an index records in which fields a word occurs, which fields a document lacks, and how a tag is spelled. */
 
 import type { Field } from "../definition.ts";
 
@@ -29,4 +29,12 @@ export function wordMark(ordinal: number, kind: string, word: string): string {
 /** Returns the term under which the index lists the documents that lack this field. */
 export function missingMark(field: Field): string {
   return `missing ${field.name}`;
+}
+
+/**
+ * Returns the term under which the index lists the documents that spell a tag like this in lower case. Only tags with a
+ * Greek sigma get one, since all others are spelled as they are matched. `kind` is the `Postings.name` of their field.
+ */
+export function spellingMark(kind: string, spelling: string): string {
+  return `spelling ${kind} ${spelling}`;
 }

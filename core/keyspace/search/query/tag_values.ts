@@ -2,10 +2,13 @@
 
 import { Pace } from "../../pace.ts";
 import type { Steps } from "../../steps.ts";
+import { spellingMark } from "../index/marks.ts";
+import type { Postings } from "../index/postings.ts";
 import { ROWS_MAX } from "../limits.ts";
 import { ChunkedList } from "../results/chunked_list.ts";
 import type { ReplyBuilder } from "../results/reply_builder.ts";
 import { ITEM_FUEL, merged, Top } from "../results/top.ts";
+import { hasSigma } from "../text.ts";
 import { type Fuel, refuse } from "../words.ts";
 import type { Binding } from "./binding.ts";
 import { TEST_FUEL } from "./matchers.ts";
@@ -36,17 +39,19 @@ function checkCount(count: number): void {
 export function* listTags(binding: Binding, { tagField }: TagValues, source: Source): Steps<PartialTags> {
   const { fuel, pace } = binding;
   const postings = binding.indexOf(tagField).tags!;
-  const { texts, end } = postings.terms;
   const top = new Top(fuel, Infinity, compareTags);
-  for (let term = 1; term < end; term++) {
-    if (pace.isDueAfter(ITEM_FUEL + postings.countOf(term) / POSTINGS_PER_FUEL)) yield;
-    if (postings.countOf(term) === 0) continue;
-    // The postings may change during a pause. A term keeps its ID for as long as a document of the snapshot has it.
-    if (!(yield* isAnyVisible(binding, source, postings.documentsOf(term).slice()))) continue;
-    fuel.spend(texts.lengthOf(term) / BYTES_PER_FUEL);
-    top.add(texts.get(term));
+  let hasSpellings = false;
+  function* add(tag: string): Steps<void> {
+    top.add(tag);
     checkCount(top.size);
     if (top.needsSpill) yield* top.spill();
+  }
+  yield* eachVisibleTerm(binding, source, postings, "", function* (tag) {
+    if (hasSigma(tag) && !tagField.flags.includes("CASESENSITIVE")) hasSpellings = true;
+    else yield* add(tag);
+  });
+  if (hasSpellings) {
+    yield* eachVisibleTerm(binding, source, binding.tables.marks, spellingMark(postings.name, ""), add);
   }
   const tags = new ChunkedList<string>(fuel);
   for (const tag of yield* top.sorted()) {
@@ -54,6 +59,26 @@ export function* listTags(binding: Binding, { tagField }: TagValues, source: Sou
     if (pace.isDueAfter(ITEM_FUEL)) yield;
   }
   return { tags };
+}
+
+/** Visits each term with this prefix that an admitted document of the snapshot has, without the prefix. */
+function* eachVisibleTerm(
+  binding: Binding,
+  source: Source,
+  postings: Postings,
+  prefix: string,
+  visit: (text: string) => Steps<void>,
+): Steps<void> {
+  const { fuel, pace } = binding;
+  const { texts, end } = postings.terms;
+  for (let term = 1; term < end; term++) {
+    if (pace.isDueAfter(ITEM_FUEL + postings.countOf(term) / POSTINGS_PER_FUEL)) yield;
+    if (postings.countOf(term) === 0 || !texts.startsWith(term, prefix)) continue;
+    // The postings may change during a pause. A term keeps its ID for as long as a document of the snapshot has it.
+    if (!(yield* isAnyVisible(binding, source, postings.documentsOf(term).slice()))) continue;
+    fuel.spend(texts.lengthOf(term) / BYTES_PER_FUEL);
+    yield* visit(texts.get(term).slice(prefix.length));
+  }
 }
 
 function* isAnyVisible(
