@@ -64,6 +64,7 @@ import { CONNECTION_MUTANTS } from "./connections.ts";
 import { VECTOR_MUTANTS } from "./vectors.ts";
 import { VERDICT_MUTANTS } from "./verdict.ts";
 import { FOLLOWING_MUTANTS } from "./following.ts";
+import { BULK_MUTANTS } from "./bulk.ts";
 import { BLOOM_MUTANTS } from "./bloom.ts";
 import { SEARCH_CLIENTS_MUTANTS } from "./search_clients.ts";
 import { SEARCH_ROUNDS_MUTANTS } from "./search_rounds.ts";
@@ -103,6 +104,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CATCH_UP_MUTANTS,
   ...HISTORY_MUTANTS,
   ...STAGED_MUTANTS,
+  ...BULK_MUTANTS,
   ...EVICTION_MUTANTS,
   ...BACKUP_MUTANTS,
   ...ARCHIVER_MUTANTS,

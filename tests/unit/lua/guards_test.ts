@@ -325,7 +325,7 @@ Deno.test("lua: strings and arrays of any size pass both ways, also while the co
 Deno.test("lua: a text is not taken for an earlier one with the same hash", async () => {
   const redis = await keyspace();
   const script = "for i, text in ipairs(ARGV) do ARGV[i] = redis.call('echo', text) end return ARGV";
-  // From 32 bytes on, Lua's hash skips every other byte.
+  // The cache has 4,096 places, so many of these texts share one.
   for (let length = 0; length < 64; length++) {
     const plain = "a".repeat(length);
     const texts = [...plain].flatMap((_, at) => [plain, `${plain.slice(0, at)}\xff${plain.slice(at + 1)}`]);
