@@ -132,10 +132,17 @@ function syncText({ owned, copiesLeast, copiesMost, followed }: SyncSummary): st
 }
 
 /** Formats a follower as a line such as `  replicated to 127.0.0.1:9801: 136 of 137 slots in sync, lag 12 records`. */
-function followerText({ address, slots, inSync, lag, transfer }: FollowerStatus): string {
-  const behind = lag === 0 ? "" : `, lag ${countOf(lag, "record")}`;
+function followerText(follower: FollowerStatus): string {
+  const { address, slots, inSync, lag, transfer } = follower;
+  const behind = lag === 0 ? "" : `, lag ${countOf(lag, "record")}${backlogText(follower)}`;
   const transferring = transfer === undefined ? "" : `; ${transferText(transfer)}`;
   return `  replicated to ${address}: ${inSync} of ${slots} slots in sync${behind}${transferring}\n`;
+}
+
+/** Describes the backlog of a follower that gets no snapshot, such as ` (68 MiB, 70 s to catch up)`. */
+function backlogText({ lagBytes, catchUpMs, transfer }: FollowerStatus): string {
+  if (!lagBytes || transfer !== undefined) return "";
+  return ` (${size(lagBytes)}${catchUpMs === undefined ? "" : `, ${duration(catchUpMs)} to catch up`})`;
 }
 
 function transferText({ slots, bytesSent, bytesLeft, bytesPerSecond }: TransferStatus): string {

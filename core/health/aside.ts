@@ -2,7 +2,9 @@
 
 import { degraded, type Finding } from "./finding.ts";
 import type { ClusterView } from "./cluster_view.ts";
-import { duration } from "../platform/quantities.ts";
+import { readOnlySlots } from "./slots.ts";
+import { duration, size } from "../platform/quantities.ts";
+import { placementOf } from "../ring/placement.ts";
 import { membersOf, type NodeRef, sameRef, type Straggling } from "../ring/ring.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
@@ -13,6 +15,13 @@ interface Wording {
   readonly remedy: string;
   /** When the node returns. */
   readonly returns: string;
+}
+
+/** The committed writes that a node lacks. */
+interface Backlog {
+  readonly bytes: number;
+  /** How long the node needs for them; undefined if its speed is not known yet. */
+  readonly catchUpMs: number | undefined;
 }
 
 const WORDINGS: Readonly<Record<Cause, Wording>> = {
@@ -53,9 +62,38 @@ export function asideFor(cause: Cause): (view: ClusterView) => Finding[] {
     );
 }
 
-function effectOf({ ring }: ClusterView, ref: NodeRef): string {
-  const isNeeded = ring.slots.some(({ isr }) => isr.some((member) => sameRef(member, ref)));
-  return isNeeded
-    ? "Writes still wait for it where too few other replicas are in sync"
-    : "Writes go on without it, with one replica fewer";
+function effectOf(view: ClusterView, ref: NodeRef): string {
+  if (readOnlySlots(view).some(({ slots }) => slots.some((slot) => isAwaitedBy(view, slot, ref)))) {
+    return `Writes wait until it has caught up${backlogText(view, ref, "That takes")}`;
+  }
+  const isNeeded = view.ring.slots.some(({ isr }) => isr.some((member) => sameRef(member, ref)));
+  if (isNeeded) return "Writes still wait for it where too few other replicas are in sync";
+  const backlog = backlogText(view, ref, "If another replica fails, writes pause while it catches up, for");
+  return `Writes go on without it, with one replica fewer${backlog}`;
+}
+
+/** Whether the node has a replica of the slot that is not in sync. */
+function isAwaitedBy({ ring }: ClusterView, slot: number, ref: NodeRef): boolean {
+  const isIt = (other: NodeRef) => sameRef(other, ref);
+  return placementOf(ring).copies[slot]!.some(isIt) && !ring.slots[slot]!.isr.some(isIt);
+}
+
+/** Says how far behind the node is, as further sentences. `beforeTime` leads up to the time that it needs. */
+function backlogText(view: ClusterView, ref: NodeRef, beforeTime: string): string {
+  const backlog = backlogOf(view, ref);
+  if (backlog === undefined) return "";
+  const { bytes, catchUpMs } = backlog;
+  if (bytes === 0) return ". It has all writes";
+  const time = catchUpMs === undefined ? "" : `. ${beforeTime} about ${duration(catchUpMs)}`;
+  return `. It is ${size(bytes)} behind${time}`;
+}
+
+/** What a node lacks of all owners' writes. The owners send at the same time, so the slowest one sets the time. */
+function backlogOf({ servers }: ClusterView, ref: NodeRef): Backlog | undefined {
+  const reports = servers.flatMap(({ reply }) => reply?.followers ?? [])
+    .filter(({ node, lagBytes }) => sameRef(node, ref) && lagBytes !== undefined);
+  if (reports.length === 0) return undefined;
+  const bytes = reports.reduce((sum, { lagBytes = 0 }) => sum + lagBytes, 0);
+  const times = reports.flatMap(({ catchUpMs }) => catchUpMs ?? []);
+  return { bytes, catchUpMs: times.length === reports.length ? Math.max(...times) : undefined };
 }

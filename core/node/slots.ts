@@ -187,6 +187,16 @@ export class NodeSlots {
       ),
       perFollower("kv_follower_lag_records", "Replication lag, in records.", ({ lag }) => lag),
       perFollower(
+        "kv_follower_lag_bytes",
+        "Committed bytes that a follower lacks.",
+        ({ lagBytes = 0 }) => lagBytes,
+      ),
+      perFollower(
+        "kv_follower_catch_up_seconds",
+        "How long a follower would need to catch up, if writes had to wait for it.",
+        ({ catchUpMs = 0 }) => catchUpMs / 1000,
+      ),
+      perFollower(
         "kv_transfer_bytes_left",
         "Snapshot bytes left to send.",
         ({ transfer }) => transfer?.bytesLeft ?? 0,

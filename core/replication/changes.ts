@@ -3,7 +3,7 @@
 import type { Election } from "./election.ts";
 import type { Limits, Progress } from "./progress.ts";
 import type { SlotOwner } from "./slot_owner.ts";
-import { type NodeRef, sameRef } from "../ring/ring.ts";
+import { IN_SYNC_MIN_WITHOUT_SICK, type NodeRef, sameRef } from "../ring/ring.ts";
 import { ProposalKind } from "../../proto/gen/kv/v1/cluster.ts";
 
 /** A change of a slot's in-sync set or owner. */
@@ -30,6 +30,8 @@ export interface Wanted {
   readonly superfluous: readonly NodeRef[];
   /** Followers that stay out of the in-sync set because they are slow or full. */
   readonly excused?: readonly Progress[];
+  /** Followers that join the in-sync set even if their leases arrive expired. */
+  readonly mayBeLate?: readonly Progress[];
   /**
    * The nodes that are leaving the cluster. Their removal from the in-sync set does not wait for a replacement that
    * cannot be reached, or that is excused.
@@ -56,11 +58,13 @@ interface SlotFacts extends Pick<SlotOwner, "inSync" | "due" | "neededLsn" | "st
  * earlier proposals stale.
  */
 export function nextChange(
-  { inSync: { followers, ringMembers }, due, neededLsn, state, election }: SlotFacts,
-  { owner, superfluous, excused = [], leaving = [], fetching = [], retiring = false, minInSync = 1 }: Wanted,
+  facts: SlotFacts,
+  wanted: Wanted,
   limits: Limits,
   nowMs: number,
 ): Change | undefined {
+  const { inSync: { followers, ringMembers }, due, state, election } = facts;
+  const { owner, superfluous, excused = [], leaving = [], retiring = false, minInSync = 1 } = wanted;
   const leader = followers.find(({ counts, phase }) => counts && phase === "ahead");
   if (leader !== undefined) {
     return { kind: ProposalKind.HAND_OVER, follower: leader, reason: "its replica is more complete" };
@@ -74,26 +78,19 @@ export function nextChange(
     };
   }
   const isSuperfluous = ({ ref }: Progress) => superfluous.some((other) => sameRef(other, ref));
-  const faultOf = (follower: Progress) => follower.fault(due, limits, followers, nowMs);
+  const next = nextToJoin(facts, wanted, limits, nowMs);
+  // The last follower leaves only after its replacement has joined, so that no write is on one disk alone.
+  const replacesLast = next !== undefined && ringMembers <= IN_SYNC_MIN_WITHOUT_SICK;
   const isSpare = ringMembers > minInSync;
   for (const follower of followers) {
-    if (!follower.counts) continue;
+    if (!follower.counts || (follower.inRing && replacesLast)) continue;
     const isNeeded = follower.inRing && !isSpare;
     if (isNeeded && (retiring || !follower.blocksReads(nowMs))) continue;
     // Only a ring with a higher isrSeq voids a proposal, and a removal brings one.
     const isInVain = !follower.inRing && (follower.isRefused(nowMs) || isSuperfluous(follower));
-    const reason = isInVain ? "it was proposed in vain" : faultOf(follower);
+    const reason = isInVain ? "it was proposed in vain" : follower.fault(due, limits, followers, nowMs);
     if (reason !== undefined) return { kind: ProposalKind.REMOVE, follower, reason };
   }
-  // Writes would wait for a busy node. That is worth it only if the owner has no other replica.
-  const mayWait = ({ counts, ref }: Progress) =>
-    !counts && ringMembers > 1 && fetching.some((other) => sameRef(other, ref));
-  const isCandidate = (follower: Progress) => !follower.inRing && follower.isReady(neededLsn, nowMs);
-  const isWanted = (follower: Progress) =>
-    !isSuperfluous(follower) && !mayWait(follower) && !excused.includes(follower);
-  const next = followers.find((follower) =>
-    isCandidate(follower) && isWanted(follower) && faultOf(follower) === undefined
-  );
   if (next !== undefined) return { kind: ProposalKind.ADD, follower: next };
   // The former owner must stay a member until this one serves, so that it can give up its lease.
   if (state !== "serving") return undefined;
@@ -120,4 +117,30 @@ export function nextChange(
     sameRef(member.ref, owner) && !member.isRefused(nowMs) && !member.isStopping
   );
   return successor && { kind: ProposalKind.HAND_OVER, follower: successor };
+}
+
+/** Returns a follower that is wanted in the in-sync set, and may join it now. */
+function nextToJoin(
+  { inSync: { followers, ringMembers }, due, neededLsn }: SlotFacts,
+  wanted: Wanted,
+  limits: Limits,
+  nowMs: number,
+): Progress | undefined {
+  return followers.find((follower) =>
+    !follower.inRing && isWanted(follower, wanted, ringMembers) &&
+    follower.isReady(neededLsn, wanted.mayBeLate?.includes(follower) ?? false, nowMs) &&
+    follower.fault(due, limits, followers, nowMs) === undefined
+  );
+}
+
+/** Whether a follower outside the ring's in-sync set should join it, once it has caught up. */
+export function isWanted(
+  follower: Progress,
+  { superfluous, excused = [], fetching = [] }: Wanted,
+  ringMembers: number,
+): boolean {
+  const isIt = (ref: NodeRef) => sameRef(ref, follower.ref);
+  // Writes would wait for a busy node. That is worth it only if the owner has no other replica.
+  const mayWait = !follower.counts && ringMembers > 1 && fetching.some(isIt);
+  return !mayWait && !superfluous.some(isIt) && !excused.includes(follower);
 }

@@ -22,6 +22,8 @@ export class InSyncSet {
   ringMembers = 0;
   /** A member that does not keep up, and stays only because `minInSync` needs it. Writes are refused meanwhile. */
   stalled: Progress | undefined;
+  /** Whether a member holds the slot up, so that a follower may join before that member has the current term. */
+  replacesMember = false;
   /** The earliest end of the in-sync followers' leases, or Infinity if there are no such followers. */
   leaseUntilMs = 0;
   leaseUntilWallMs = 0;
@@ -39,6 +41,7 @@ export class InSyncSet {
     this.isrSeq = isrSeq;
     this.ringMembers = isr.length;
     this.stalled = undefined;
+    this.replacesMember = false;
     const isKnown = (ref: NodeRef) => this.followers.some((follower) => sameRef(follower.ref, ref));
     const added = wanted.filter((ref) => !isKnown(ref)).map((ref) => new Progress(this.owner, ref, nowMs));
     const all = [...this.followers, ...added];
@@ -70,6 +73,20 @@ export class InSyncSet {
     let highest = 0;
     for (const { memoryShare } of this.effective) if (memoryShare > highest) highest = memoryShare;
     return highest;
+  }
+
+  /**
+   * Returns why the owner must refuse writes that grow the data, if so: without the followers whose disks are full, the
+   * slot would have fewer than `minInSync` replicas. If they dropped out, it could not even delete keys to make room.
+   */
+  diskShortage(minInSync: number): string | undefined {
+    let shortage: string | undefined;
+    let withRoom = 1;
+    for (const { diskShortage } of this.effective) {
+      if (diskShortage === undefined) withRoom++;
+      else shortage = diskShortage;
+    }
+    return withRoom < minInSync ? shortage : undefined;
   }
 
   /** Records that the follower has renewed its lease until this time. */

@@ -7,6 +7,7 @@ import type { Histogram } from "../platform/metrics.ts";
 import type { Address, Cancel, Incoming, Outgoing, World } from "../platform/ports.ts";
 import { inMicrotask } from "../platform/microtask.ts";
 import { OUTAGE_MS } from "../platform/timing.ts";
+import { AckRate } from "./ack_rate.ts";
 import { Bypass } from "./bypass.ts";
 import type { IndexBuilds } from "./index_builds.ts";
 import { RecentDurations } from "../platform/recent_durations.ts";
@@ -154,6 +155,7 @@ export class Link implements Incoming<ReplicateReply> {
   readonly #roundTrips = new RecentDurations();
   /** How long the follower has taken to acknowledge batches. */
   readonly #ackTimes = new RecentDurations();
+  readonly #ackRate = new AckRate();
   #blocked = false;
   #flushing = false;
   #closed = false;
@@ -179,6 +181,16 @@ export class Link implements Incoming<ReplicateReply> {
     return { to: this.to, roundTripMs, ackMs: this.#ackTimes.medianMs(nowMs) };
   }
 
+  /** Estimates how long the follower needs for this many bytes; undefined if it has acknowledged none yet. */
+  catchUpMs(bytes: number): number | undefined {
+    return this.#ackRate.msFor(bytes, this.#waitedMs(this.#sent[0], this.parts.clock.monotonicMs()));
+  }
+
+  /** For how long the acknowledgement of the oldest batch in flight has been the next one to come. */
+  #waitedMs(oldest: SentBatch | undefined, nowMs: number): number {
+    return oldest === undefined ? 0 : nowMs - Math.max(oldest.sentMs, this.#ackedMs);
+  }
+
   /** The snapshots in progress; undefined if there are none. */
   get transfer(): TransferStatus | undefined {
     return this.#snapshots.progress;
@@ -196,6 +208,7 @@ export class Link implements Incoming<ReplicateReply> {
     this.leave(progress.slot);
     this.#slots.set(progress.slot, progress);
     progress.patience = this.#patience;
+    progress.ackTimes = this.#ackTimes;
     progress.address = this.address;
     progress.isAbsent = false;
     if (this.#outgoing === undefined && this.#cancelReopen === undefined) this.#open();
@@ -606,6 +619,8 @@ export class Link implements Incoming<ReplicateReply> {
     const count = this.#sent.findLastIndex((batch) => batch.number <= number) + 1;
     const acked = this.#sent.splice(0, count);
     const nowMs = this.parts.clock.monotonicMs();
+    const waitedMs = this.#waitedMs(acked[0], nowMs);
+    const unackedBytes = this.#unackedBytes;
     this.#ackedMs = nowMs;
     if (count > 0) this.#ackTimes.add(nowMs - acked[0]!.sentMs, nowMs);
     const owners: Owner[] = [];
@@ -619,6 +634,7 @@ export class Link implements Incoming<ReplicateReply> {
         owners.push(progress.owner);
       }
     }
+    this.#ackRate.add(unackedBytes - this.#unackedBytes, waitedMs);
     this.parts.ownership.advance(owners);
     this.#snapshots.acked(acked.filter(({ isOfSnapshot }) => isOfSnapshot).length);
     this.#flush();

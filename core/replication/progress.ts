@@ -2,6 +2,7 @@
 
 import { assert } from "../platform/assert.ts";
 import { AdaptiveTimeout, AFTER_PAUSE_MS_MAX } from "../platform/own_time.ts";
+import { RecentDurations } from "../platform/recent_durations.ts";
 import { RESUME_MS, SUCCESSOR_WAIT_MS } from "../platform/timing.ts";
 import { isAheadOf, type NodeRef, type UncleanElection } from "../ring/ring.ts";
 import type { SlotView } from "../storage/engine.ts";
@@ -52,8 +53,6 @@ export interface Owner extends KnownLog {
   readonly writtenLsn: number;
   /** The last LSN that the owner has fsynced. */
   readonly durableLsn: number;
-  /** Whether even a slow follower is wanted in the in-sync set: it has too few dependable members, or stragglers stay. */
-  wantsSlowFollowers?(nowMs: number): boolean;
   /** The record that has this LSN, or has skipped it, if it is still kept. */
   recordAt(lsn: number): EncodedRecord | undefined;
   /** Renews the follower's lease: it has replied to a heartbeat that was sent at this time. */
@@ -122,6 +121,11 @@ export const STUCK_REFUSALS = 8;
  * has refused the slot's records.
  */
 const REFUSED_MS = 1000;
+/**
+ * A member that has fallen behind counts as failing for this long. If its lag hovers around the limit, its replacement
+ * would otherwise join and leave again and again.
+ */
+const DISTRUST_MS = 5000;
 /** The longest time for which a hand-over waits for the writes in flight. */
 const HAND_OVER_WAIT_MS_MAX = 16 * SUCCESSOR_WAIT_MS;
 /**
@@ -178,6 +182,8 @@ export class Progress {
   askedMs: number | undefined;
   /** The adaptive timeout for the follower's replies. All slots that its node follows share it. */
   patience = new AdaptiveTimeout();
+  /** How long the follower has lately taken to acknowledge records. All slots that its node follows share it. */
+  ackTimes = new RecentDurations();
   /** The address of the follower's node, for messages. It is undefined while the ring has none. */
   address: string | undefined;
   /** Whether the follower's node is about to stop. */
@@ -197,6 +203,8 @@ export class Progress {
   isAbsent = true;
   /** The monotonic time of the last refusal: see {@link refused}. */
   #refusedMs = -Infinity;
+  /** When the follower was last found to hold up the slot: see {@link isFailing}. */
+  #faultMs = -Infinity;
   /** How often the follower has refused the slot since it last acknowledged records. */
   refusals = 0;
   /** True from the start of a snapshot until the follower also has all that was written meanwhile. */
@@ -365,18 +373,27 @@ export class Progress {
     return nowMs - this.#refusedMs < REFUSED_MS;
   }
 
-  /** Whether the follower is in the ring's in-sync set, and likely to stay. One that has fallen silent may be dead. */
-  isDependable(nowMs: number): boolean {
-    return this.inRing && !this.isStopping && Math.max(this.inTouchUntilMs, this.#forgivenUntilMs) > nowMs;
+  /**
+   * Whether this member holds up the slot, or is about to stop. Its replacement is called in before the patience of
+   * {@link fault} with the last member has ended, since a needless call costs only a few slow writes.
+   */
+  isFailing(due: Pick<DueMarks, "through">, limits: Limits, nowMs: number): boolean {
+    const isSilent = Math.max(this.inTouchUntilMs, this.#forgivenUntilMs) <= nowMs;
+    if (this.fault(due, limits, [], nowMs) !== undefined) this.#faultMs = nowMs;
+    return isSilent || this.isStopping || nowMs - this.#faultMs < DISTRUST_MS;
+  }
+
+  /** Whether the follower lacks a record that the owner wrote more than a moment ago. */
+  isBehind(due: Pick<DueMarks, "through">, nowMs: number): boolean {
+    return this.ackedLsn < due.through(nowMs, STALLED_MS);
   }
 
   /**
    * Whether the follower may join the in-sync set. One whose leases arrive expired would slow all reads, so it joins
-   * only if the owner wants slow followers too.
+   * only with `mayBeLate`.
    */
-  isReady(neededLsn: number, nowMs: number): boolean {
-    const answers = this.leaseUntilMs > nowMs ||
-      (this.inTouchUntilMs > nowMs && this.owner.wantsSlowFollowers?.(nowMs) === true);
+  isReady(neededLsn: number, mayBeLate: boolean, nowMs: number): boolean {
+    const answers = this.leaseUntilMs > nowMs || (mayBeLate && this.inTouchUntilMs > nowMs);
     return this.phase === "streaming" && this.ackedLsn >= neededLsn && answers &&
       !this.isRefused(nowMs) && !this.isStopping;
   }
@@ -386,9 +403,10 @@ export class Progress {
    * set, and otherwise undefined. The accepted lag grows with time, because a follower behind a slow network never gets
    * closer.
    */
-  joinLagMs(due: Pick<DueMarks, "through">, nowMs: number): number | undefined {
+  joinLagMs(due: Pick<DueMarks, "through">, mayBeLate: boolean, nowMs: number): number | undefined {
     const lagMs = Math.min(JOIN_LAG_MS_MAX, JOIN_LAG_SHARE * (nowMs - this.trailsSinceMs));
-    return lagMs >= JOIN_LAG_MS_MIN && this.isReady(due.through(nowMs, lagMs), nowMs) ? lagMs : undefined;
+    if (lagMs < JOIN_LAG_MS_MIN) return undefined;
+    return this.isReady(due.through(nowMs, lagMs), mayBeLate, nowMs) ? lagMs : undefined;
   }
 
   /** Whether the owner has had no replication stream to the follower's node for at least `DOWN_MS`. */

@@ -1,6 +1,7 @@
 /** The owner side of replication: links to the followers, heartbeats, and proposals to the master. */
 
 import { known } from "../platform/assert.ts";
+import type { Config } from "../platform/config.ts";
 import { messageOf } from "../platform/errors.ts";
 import { Histogram } from "../platform/metrics.ts";
 import { EXTENDED_MS_MAX } from "../platform/own_time.ts";
@@ -8,11 +9,11 @@ import type { Cancel } from "../platform/ports.ts";
 import { RunQueue } from "../platform/run_queue.ts";
 import { HEARTBEATS_PER_LEASE } from "../platform/timing.ts";
 import { inMicrotask } from "../platform/microtask.ts";
-import { type Change, nextChange, type OwnedChange, type Wanted } from "./changes.ts";
+import { type Change, isWanted, nextChange, type OwnedChange, type Wanted } from "./changes.ts";
 import { Comparison } from "./comparison.ts";
 import { Link, type LinkParts } from "./link.ts";
 import type { Limits, Progress } from "./progress.ts";
-import { excusedOf, sickMembersOf } from "./sick_followers.ts";
+import { rank, sickMembersOf } from "./ranking.ts";
 import { CLOCKS_APART_MS } from "./owner_lease.ts";
 import { Rounds } from "./rounds.ts";
 import type { SlotOwner } from "./slot_owner.ts";
@@ -51,6 +52,7 @@ interface ReplicatorParts extends Omit<LinkParts, "budget" | "roundTrips" | "com
   readonly compareEveryMs: number;
   readonly isAlone?: boolean | undefined;
   readonly minInSync: number;
+  readonly stragglers?: Config["stragglers"];
   /** A member that lags by more than this must leave the in-sync set. */
   readonly lagMsMax: number;
   /** Whether this node's own network may be why the follower gets no records. */
@@ -102,17 +104,23 @@ export class Replicator {
 
   /** The processes that follow slots of this node, and their lag. */
   followers(): FollowerStatus[] {
-    return [...this.#links.values()].filter(({ slots }) => slots.size > 0).map(
-      ({ to, address, slots, transfer }) => {
-        const copies = [...slots.values()];
-        const inSync = copies.filter(({ inRing }) => inRing).length;
-        const lag = Math.max(
-          0,
-          ...copies.map(({ owner, ackedLsn }) => recordsBetween(ackedLsn, owner.lastLsn)),
-        );
-        return { node: to, address, slots: copies.length, inSync, lag, transfer };
-      },
+    return [...this.#links.values()].filter(({ slots }) => slots.size > 0).map((link) =>
+      this.#statusOf(link)
     );
+  }
+
+  #statusOf(link: Link): FollowerStatus {
+    const { to, address, slots, transfer } = link;
+    let inSync = 0;
+    let lag = 0;
+    let lagBytes = transfer?.bytesLeft ?? 0;
+    for (const follower of slots.values()) {
+      if (follower.inRing) inSync++;
+      lag = Math.max(lag, recordsBetween(follower.ackedLsn, follower.owner.lastLsn));
+      lagBytes += this.#owners().get(follower.slot)?.retention.bytesMissingAt(follower) ?? 0;
+    }
+    const catchUpMs = link.catchUpMs(lagBytes);
+    return { node: to, address, slots: slots.size, inSync, lag, transfer, lagBytes, catchUpMs };
   }
 
   /** How long the followers typically take to reply. */
@@ -340,11 +348,23 @@ export class Replicator {
         ? this.#plannedOwner(ring, owner, placement.wanted[slot]?.ref)
         : successorOf(owner, successors[slot], this.parts.builds.servesSearches(slot));
       owner.inSync.stalled = isSpare ? undefined : stalledMember(owner, limits, nowMs);
-      const takesWrites = owner.inSync.ringMembers >= minInSync && owner.inSync.stalled === undefined;
-      const late = takesWrites ? fetching : [];
-      const excused = excusedOf(owner.inSync.followers, sick, superfluous, minInSync, nowMs);
-      const retiring = this.#retiring;
-      const wanted = { owner: successor, superfluous, excused, leaving, fetching: late, retiring, minInSync };
+      const { followers, ringMembers, stalled } = owner.inSync;
+      const takesWrites = ringMembers >= minInSync && (stalled ?? owner.followerShortage) === undefined;
+      const isFailing = (member: Progress) =>
+        member.isFailing(owner.due, limits, nowMs) || superfluous.some((ref) => sameRef(ref, member.ref));
+      const { needed, excused, outranked } = rank(followers, { sick, minInSync, isFailing, nowMs });
+      owner.inSync.replacesMember = stalled !== undefined ||
+        outranked.some((member) => member.isBehind(owner.due, nowMs));
+      const wanted = {
+        owner: successor,
+        superfluous,
+        excused,
+        mayBeLate: this.parts.stragglers === "stay" ? followers : needed,
+        leaving,
+        fetching: takesWrites ? fetching : [],
+        retiring: this.#retiring,
+        minInSync,
+      };
       const stopped = this.#stoppedToAdd(owner);
       const change = stopped === undefined || stopped.isRefused(nowMs)
         ? nextChange(owner, wanted, limits, nowMs)
@@ -368,20 +388,13 @@ export class Replicator {
    * Makes the slot's commits wait briefly for a follower that is always a little behind under steady writes, so that it
    * can join the in-sync set.
    */
-  #waitForTrailing(
-    owner: SlotOwner,
-    { superfluous, excused = [], fetching = [] }: Wanted,
-    nowMs: number,
-  ): void {
+  #waitForTrailing(owner: SlotOwner, wanted: Wanted, nowMs: number): void {
     if (owner.state !== "serving" || !this.#rounds.isAnswered) return;
     const { followers, ringMembers } = owner.inSync;
     for (const follower of followers) {
-      if (excused.includes(follower)) continue;
-      const lagMs = follower.counts ? undefined : follower.joinLagMs(owner.due, nowMs);
-      const isIt = (ref: NodeRef) => sameRef(ref, follower.ref);
-      if (lagMs === undefined || superfluous.some(isIt)) continue;
-      const mayWait = ringMembers > 1 && fetching.some(isIt);
-      if (mayWait) continue;
+      if (follower.counts || !isWanted(follower, wanted, ringMembers)) continue;
+      const lagMs = follower.joinLagMs(owner.due, wanted.mayBeLate?.includes(follower) ?? false, nowMs);
+      if (lagMs === undefined) continue;
       // The lag is sampled once per heartbeat, and the proposal follows at another one.
       return owner.waitFor(follower, lagMs + 3 * this.#heartbeatMs);
     }

@@ -2,6 +2,7 @@
 
 import type { Cancel } from "../platform/ports.ts";
 import type { InSyncSet } from "./in_sync_set.ts";
+import type { Progress } from "./progress.ts";
 import type { Engine } from "../storage/engine.ts";
 import { Backlog } from "../storage/log/backlog.ts";
 import type { EncodedRecord } from "../storage/log/record.ts";
@@ -47,6 +48,17 @@ export class Retention {
 
   epochAt(lsn: number): number | undefined {
     return this.#backlog.epochAt(lsn);
+  }
+
+  /**
+   * Returns how many committed bytes the follower lacks, apart from a snapshot that is in progress. If its records are
+   * not kept, it will need a snapshot of the whole slot.
+   */
+  bytesMissingAt({ counts, ackedLsn, retainedLsn, phase, isSnapshotting }: Progress): number {
+    const { committedLsn, bytes } = this.engine.slot(this.slot);
+    if (counts || ackedLsn >= committedLsn) return 0;
+    const keptBytes = retainedLsn === Infinity ? undefined : this.#backlog.bytesAfter(retainedLsn);
+    return keptBytes ?? (phase === "snapshot" || isSnapshotting ? 0 : bytes);
   }
 
   clear(): void {

@@ -1,9 +1,7 @@
 /** The owner of one slot in one epoch: when it may serve, and when its records commit. */
 
-import type { Config } from "../platform/config.ts";
 import { type ErrorReason, KvError, TOO_FEW_REPLICAS } from "../platform/errors.ts";
 import { Appender, type AppenderParts, type CommitWaiter } from "./appender.ts";
-import { shortageAmong } from "./sick_followers.ts";
 import { WaitQueue } from "./wait_queue.ts";
 import type { Waiter, WriteRequest } from "./write.ts";
 import { InSyncSet } from "./in_sync_set.ts";
@@ -17,7 +15,6 @@ import { Retention } from "./retention.ts";
 import { sealedError, type Sealing, sealOf } from "../ring/seal.ts";
 import {
   HISTORY_LEVEL,
-  IN_SYNC_MIN_WITHOUT_SICK,
   lsnOfWrite,
   minInSyncOf,
   type NodeRef,
@@ -40,7 +37,6 @@ export interface OwnerParts extends AppenderParts, LeaseParts {
   readonly self: NodeRef;
   readonly recent: RecentRecords;
   readonly minInSync: number;
-  readonly stragglers?: Config["stragglers"];
   readonly waitForCopiesMs: number | "never";
   readonly cleanStop?: Pick<CleanStop, "vouchesFor">;
   /** Returns the share of `maxmemory` that is in use and cannot be evicted. */
@@ -147,7 +143,7 @@ export class SlotOwner implements Owner {
    */
   get neededLsn(): number {
     // A member that lacks the term could take over together with a node that the term leaves out.
-    if (this.inSync.ackedLsn() < this.#termLsn && this.inSync.stalled === undefined) return Infinity;
+    if (this.inSync.ackedLsn() < this.#termLsn && !this.inSync.replacesMember) return Infinity;
     // The follower needs the term too, even before it commits. Otherwise its takeover looks like a forgotten removal.
     return this.#startLsn === 0 ? Infinity : Math.max(this.committedLsn, this.#startLsn, this.#termLsn);
   }
@@ -162,12 +158,6 @@ export class SlotOwner implements Owner {
 
   outrun(follower: NodeRef, epoch: number, lsn: number): boolean {
     return this.election.outrun(follower, epoch, lsn);
-  }
-
-  wantsSlowFollowers(nowMs: number): boolean {
-    if (this.#parts.stragglers === "stay") return true;
-    const dependable = this.inSync.followers.filter((follower) => follower.isDependable(nowMs));
-    return 1 + dependable.length < Math.max(IN_SYNC_MIN_WITHOUT_SICK, this.#minInSync);
   }
 
   get awaitedMs(): number {
@@ -368,7 +358,7 @@ export class SlotOwner implements Owner {
 
   /** Why the followers' full disks bar writes that grow the data, or undefined if they do not. */
   get followerShortage(): string | undefined {
-    return shortageAmong(this.inSync.effective, this.#minInSync);
+    return this.inSync.diskShortage(this.#minInSync);
   }
 
   /** Why nothing may be appended now; undefined: it may. */

@@ -10,6 +10,7 @@ tests:
       - { series: 'kv_cluster_slots{instance="a",state="served"}', values: "137x80" }
       - { series: 'kv_cluster_slots{instance="a",state="unserved"}', values: "0x80" }
       - { series: 'kv_cluster_slots{instance="a",state="too-few-copies"}', values: "0x80" }
+      - { series: 'kv_follower_catch_up_seconds{instance="a",follower="c"}', values: "0.5x80" }
       - { series: 'kv_disk_free_bytes{instance="a"}', values: "9e9x80" }
       - { series: 'kv_disk_reserve_bytes{instance="a"}', values: "1e8x80" }
       - { series: 'kv_certificate_expires_seconds{instance="a"}', values: "9e9x80" }
@@ -18,6 +19,7 @@ tests:
       - { eval_time: 15m, alertname: KvNoActiveMaster, exp_alerts: [] }
       - { eval_time: 15m, alertname: KvServerDown, exp_alerts: [] }
       - { eval_time: 15m, alertname: KvTooFewCopies, exp_alerts: [] }
+      - { eval_time: 15m, alertname: KvFollowerFarBehind, exp_alerts: [] }
       - { eval_time: 15m, alertname: KvDiskFillsUp, exp_alerts: [] }
       - { eval_time: 15m, alertname: KvCertificateEnds, exp_alerts: [] }
   - name: everything fails
@@ -26,6 +28,7 @@ tests:
       - { series: 'up{job="kv",instance="b"}', values: "0x80" }
       - { series: 'kv_cluster_slots{instance="a",state="unserved"}', values: "51x80" }
       - { series: 'kv_cluster_slots{instance="a",state="too-few-copies"}', values: "7x80" }
+      - { series: 'kv_follower_catch_up_seconds{instance="a",follower="c"}', values: "75x80" }
       - { series: 'kv_disk_free_bytes{instance="a"}', values: "2e8x80" }
       - { series: 'kv_disk_reserve_bytes{instance="a"}', values: "1e8x80" }
       - { series: 'kv_event_loop_delay_seconds{instance="a"}', values: "0.5x80" }
@@ -44,6 +47,13 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: kv, instance: b }
             exp_annotations: { summary: "b is down or cannot be scraped" }
+      - eval_time: 15m
+        alertname: KvFollowerFarBehind
+        exp_alerts:
+          - exp_labels: { severity: ticket, follower: c }
+            exp_annotations: {
+              summary: "If another replica fails, writes pause for 1m 15s while c catches up",
+            }
       - eval_time: 15m
         alertname: KvTooFewCopies
         exp_alerts:

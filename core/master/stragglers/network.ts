@@ -12,7 +12,8 @@ import {
 } from "./comparison.ts";
 import type { Evidence, Finding } from "../fitness.ts";
 import { answerOf, type Inspection } from "../view.ts";
-import { membersOf, type NodeRef, sameRef, STRAGGLERS_LEVEL, zoneOf } from "../../ring/ring.ts";
+import { placementOf } from "../../ring/placement.ts";
+import { isStraggler, membersOf, type NodeRef, sameRef, STRAGGLERS_LEVEL, zoneOf } from "../../ring/ring.ts";
 import type { LinkDelay } from "../../../proto/gen/kv/v1/cluster.ts";
 
 /** A replica with round trips up to this long is merely far away. */
@@ -57,7 +58,8 @@ function delayFromAllMs(own: Inspection, evidence: Evidence): number {
 /** How long an owner waits for the node, if that is slow beside other followers of the same slot; otherwise 0. */
 function delayAsFollowerMs(own: Inspection, evidence: Evidence): number {
   const isFetching = isCatchingUp(own, evidence);
-  for (const { owner, isr } of evidence.ring.slots) {
+  const stragglers = membersOf(evidence.ring).filter(isStraggler).map(({ ref }) => ref);
+  for (const [slot, { owner, isr }] of evidence.ring.slots.entries()) {
     const followers = answerOf(evidence.known, owner)?.delays?.followers ?? [];
     const inSync = followers.filter(({ to }) => isr.some((ref) => sameRef(ref, to)));
     const link = (isFetching ? followers : inSync).find(({ to }) => sameRef(to, own.ref));
@@ -66,7 +68,12 @@ function delayAsFollowerMs(own: Inspection, evidence: Evidence): number {
     const pingMs = own.delays?.pinged.find(({ to }) => sameRef(to, owner))?.roundTripMs ?? 0;
     const delayMs = isFetching ? Math.min(link.roundTripMs, pingMs) : delayOf(link, evidence);
     if (delayMs < SLOW_MS) continue;
-    const faster = inSync.filter(({ roundTripMs, ackMs = 0 }) =>
+    // A straggler that stands aside would rejoin in its place.
+    const standIns = placementOf(evidence.ring).copies[slot]!.filter((ref) =>
+      stragglers.some((each) => sameRef(each, ref))
+    );
+    const others = followers.filter(({ to }) => [...isr, ...standIns].some((ref) => sameRef(ref, to)));
+    const faster = others.filter(({ roundTripMs, ackMs = 0 }) =>
       Math.max(roundTripMs, ackMs) * SLOW_TIMES <= delayMs
     );
     if (1 + faster.length >= neededWithout(own)) return delayMs;

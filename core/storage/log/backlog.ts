@@ -74,6 +74,25 @@ export class Backlog {
     return lsn === this.#base?.lsn ? this.#base.epoch : this.at(lsn)?.epoch;
   }
 
+  /**
+   * Returns the size of the records after `lsn`, or undefined if not all of them are kept. Within a chunk, it takes all
+   * records to be of one size.
+   */
+  bytesAfter(lsn: number): number | undefined {
+    if (this.#base === undefined || lsn < this.#base.lsn) return undefined;
+    const chunks = this.#spooled.map(({ lsn, chunk }) => ({ lastLsn: lsn, bytes: chunk.length }));
+    chunks.push({ lastLsn: this.#lastLsn, bytes: this.#openBytes });
+    let total = 0;
+    let previousLsn = this.#base.lsn;
+    for (const { lastLsn, bytes } of chunks) {
+      if (lastLsn > Math.max(lsn, previousLsn)) {
+        total += bytes * Math.min(1, (lastLsn - lsn) / (lastLsn - previousLsn));
+      }
+      previousLsn = lastLsn;
+    }
+    return Math.round(total);
+  }
+
   /** Releases the chunks that have no record after `lsn`. */
   trim(lsn: number): void {
     for (const last of this.#spooled.splice(0, countBelow(this.#spooled, lsn + 1))) {

@@ -393,8 +393,8 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
     replace: 'followers.find((member) =>\n    member.phase === "streaming" && sameRef(member.ref, owner)',
     also: [{
       file: "core/replication/changes.ts",
-      find: "!follower.inRing && follower.isReady(neededLsn, nowMs);",
-      replace: "!follower.inRing && follower.isReady(neededLsn, nowMs) && !sameRef(follower.ref, owner);",
+      find: "!follower.inRing && isWanted(",
+      replace: "!follower.inRing && !sameRef(follower.ref, wanted.owner) && isWanted(",
     }, {
       file: "core/replication/rounds.ts",
       find: "return owner.idle && successor.ackedLsn === owner.lastLsn;",

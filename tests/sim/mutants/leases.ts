@@ -81,7 +81,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     [
       "no lease: a needed follower stays out",
       "replication/progress.ts",
-      "this.owner.wantsSlowFollowers?.(nowMs) === true",
+      "(mayBeLate && this.inTouchUntilMs > nowMs)",
       "false",
       STOPPED,
     ],

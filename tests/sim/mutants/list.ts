@@ -40,6 +40,7 @@ import { ROUTER_MUTANTS } from "./router.ts";
 import { REDIS_ORDER_MUTANTS } from "./redis_order.ts";
 import { SHARD_PORT_MUTANTS } from "./shard_ports.ts";
 import { SHARED_CONNECTION_MUTANTS } from "./shared_connections.ts";
+import { SECOND_FAULT_MUTANTS } from "./second_faults.ts";
 import { SICK_MUTANTS } from "./sick.ts";
 import { TRANSACTION_MUTANTS } from "./transactions.ts";
 import { FEATURE_MUTANTS } from "./features.ts";
@@ -123,6 +124,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SHORTAGE_MUTANTS,
   ...CLOCK_MUTANTS,
   ...SICK_MUTANTS,
+  ...SECOND_FAULT_MUTANTS,
   ...SHARD_PORT_MUTANTS,
   ...SHARED_CONNECTION_MUTANTS,
   ...REDIS_ORDER_MUTANTS,

@@ -54,7 +54,7 @@ export const SICK_MUTANTS: readonly Mutant[] = [
     "slots move needlessly",
   ], [
     "sick: an owner ignores the full disks of followers that it needs",
-    "replication/sick_followers.ts",
+    "replication/in_sync_set.ts",
     "withRoom < minInSync ? shortage",
     "withRoom < 0 ? shortage",
     "the followers drop out, and no key can be deleted",
@@ -67,7 +67,7 @@ export const SICK_MUTANTS: readonly Mutant[] = [
   ]]),
   ...mutantsOf("core", { test: DISKS, filter: "follower" }, [[
     "sick: the last follower is excused too",
-    "replication/sick_followers.ts",
+    "replication/ranking.ts",
     "Math.max(IN_SYNC_MIN_WITHOUT_SICK, minInSync)",
     "minInSync",
     "acknowledged writes are on one disk",
@@ -113,9 +113,9 @@ export const SICK_MUTANTS: readonly Mutant[] = [
   ]]),
   ...mutantsOf("core", { test: "tests/unit/tests/slow_test.ts", filter: "late packets to it" }, [[
     "straggler: writes go on waiting for a node behind a slow link",
-    "replication/sick_followers.ts",
-    "STRAGGLINGS.flatMap(marked)",
-    "marked(STRAGGLINGS[0])",
+    "replication/ranking.ts",
+    "membersOf(ring).filter(isSick)",
+    'membersOf(ring).filter((member) => isSick(member) && member.unfit !== "slow-link")',
     "it sets the pace of all writes",
   ], [
     "straggler: its master stays active",
@@ -167,9 +167,9 @@ export const SICK_MUTANTS: readonly Mutant[] = [
   ]]),
   ...mutantsOf("core", { test: STRAGGLERS, filter: "is to stay" }, [[
     "straggler: owners ignore that it is to stay",
-    "replication/slot_owner.ts",
-    'if (this.#parts.stragglers === "stay") return true;',
-    "",
+    "replication/replicator.ts",
+    'this.parts.stragglers === "stay" ? followers : needed',
+    "needed",
     "a late replica never rejoins",
   ]]),
   ...mutantsOf("core", { test: "tests/unit/master/step_aside_test.ts", filter: "each relapse" }, [[

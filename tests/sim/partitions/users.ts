@@ -153,7 +153,8 @@ async function useAllSlots(redis: RedisClient, keys: readonly string[]): Promise
   await redis.send("MSET", ...keys.flatMap((key) => [key, "1"]));
 }
 
-function clientOf({ world, hosts }: Setting): Client {
+/** A native client that knows the addresses of these machines. */
+export function clientOf({ world, hosts }: Pick<Setting, "world" | "hosts">): Client {
   return createClient({ ...world, masters: hosts.map(addressOf) });
 }
 

@@ -6,7 +6,8 @@ import { ROLES } from "../partitions/partition.ts";
 import { SEED_FLAGS } from "../seed_loop.ts";
 import { SeededRandom } from "../world/random.ts";
 import { SLOWNESSES } from "./faults.ts";
-import { LAYOUTS, nameOf, runSlow, type Scenario } from "./run.ts";
+import { LAYOUTS, nameOf, runSlow, type Scenario, type Second } from "./run.ts";
+import { SECOND_FAULTS } from "./second_faults.ts";
 
 function allScenarios(): Scenario[] {
   const layouts = Object.keys(LAYOUTS) as Scenario["layout"][];
@@ -18,6 +19,7 @@ function allScenarios(): Scenario[] {
 
 const flags = readFlags({
   only: text("the scenarios whose names contain this text"),
+  second: text("the second fault whose name contains this text, instead of one that the seed picks"),
   seeds: integer("how many seeds to run", 1),
   first: SEED_FLAGS.first,
   draw: toggle("each seed draws one of the scenarios, instead of running all"),
@@ -25,10 +27,17 @@ const flags = readFlags({
 });
 const scenarios = allScenarios().filter((scenario) => nameOf(scenario).includes(flags.only ?? ""));
 if (scenarios.length === 0) throw new UsageError(`no scenario has "${flags.only}" in its name`);
+const seconds = Object.keys(SECOND_FAULTS) as Second["fault"][];
+const secondFault = seconds.find((name) => flags.second !== undefined && name.includes(flags.second));
+if (flags.second !== undefined && secondFault === undefined) {
+  throw new UsageError(`no second fault has "${flags.second}" in its name; they are: ${seconds.join(", ")}`);
+}
 
 for (let seed = flags.first; seed < flags.first + flags.seeds; seed++) {
   for (const scenario of flags.draw ? [new SeededRandom(seed).pick(scenarios)] : scenarios) {
-    const { violations, figures } = await runSlow(scenario, seed, flags.trace ? console.log : undefined);
+    const second = secondFault && { fault: secondFault, isAtOwner: seed % 2 === 0 };
+    const onTrace = flags.trace ? console.log : undefined;
+    const { violations, figures } = await runSlow({ ...scenario, second }, seed, onTrace);
     console.log(`${nameOf(scenario)}, seed ${seed}: ${figures.join(", ")}`);
     for (const violation of violations) console.log(`  VIOLATION: ${violation}`);
     if (violations.length > 0) Deno.exitCode = 1;

@@ -10,6 +10,7 @@ import { USERS } from "../partitions/users.ts";
 import { SeededRandom } from "../world/random.ts";
 import { type Slowness, SLOWNESSES } from "./faults.ts";
 import { impatientPool } from "./pool.ts";
+import { grower, reader, SECOND_FAULTS, type SecondFault } from "./second_faults.ts";
 
 /** By name. */
 export const LAYOUTS = {
@@ -24,6 +25,17 @@ export interface Scenario {
   readonly layout: keyof typeof LAYOUTS;
   /** The degree of the fault. By default, the seed picks one. */
   readonly delayMs?: number;
+  /** What else happens while the slowness lasts. By default, the seed picks it. */
+  readonly second?: Second | undefined;
+}
+
+/** A second fault, and where and when it strikes. */
+export interface Second {
+  readonly fault: keyof typeof SECOND_FAULTS;
+  /** Whether it strikes the owner of slot 0, if that is not the slow machine, or else another sound machine. */
+  readonly isAtOwner: boolean;
+  /** Whether it strikes in the first seconds of the slowness, so that a straggler may still be in sync. */
+  readonly isEarly?: boolean;
 }
 
 export interface Report {
@@ -47,11 +59,16 @@ const PAUSE = { ms: 3000, delays: 8 };
 const ROUND_MS_MAX = 1000;
 /** The timeout of the pool's connections beside a straggler. */
 const POOL_TIMEOUT_MS = 150;
-/** When another machine dies, the straggler is in sync again and a plain client is served within this time. */
-const REJOIN_MS_MAX = 20_000;
+/** The longest pause after a second fault, and by how many times the delay of the first it may be longer. */
+const SECOND_PAUSE = { ms: 5000, delays: 15 };
+/** A second fault lasts this much longer than the longest pause, so that a later pause shows too. */
+const SECOND_LASTS_MS = 12_000;
+const EARLY_MS_MAX = 8000;
 const RECOVERY_MS_MAX = 120_000;
 /** The user whose round is one write to each slot, side by side. The rounds of most others have many steps. */
 const PLAIN_USER = "kv's client";
+const READER = "a reader";
+const GROWER = "a writer of growing values";
 
 const SYMPTOMS: Readonly<Record<Straggling, string>> = {
   "slow-disk": "a slow disk",
@@ -81,16 +98,21 @@ export async function runSlow(
 
   site.cluster.trace(`${slow.node.name} becomes slow by ${delayMs} ms`);
   const end = begin(site, slow, delayMs);
-  if (cause === undefined) await run.staysAsItIs();
-  else {
-    await run.stepsAside(cause);
-    await run.rejoinsWithout(random.pick(site.hosts.filter((host) => host !== slow)));
-  }
+  const second = scenario.second ?? drawSecond(random.fork(`second ${nameOf(scenario)}`));
+  if (second.isEarly) await site.pass(random.below(EARLY_MS_MAX));
+  else if (cause === undefined) await run.staysAsItIs();
+  else await run.stepsAside(cause);
+  await run.outlasts(second);
   site.cluster.trace("the slowness ends");
   end();
   await run.recovers();
   // Time stops at the first violation, so the later ones mean nothing.
   return { violations: site.cluster.violations.slice(0, 1), figures: [`by ${delayMs} ms`, ...run.figures] };
+}
+
+function drawSecond(random: SeededRandom): Second {
+  const fault = random.pick(Object.keys(SECOND_FAULTS) as Second["fault"][]);
+  return { fault, isAtOwner: random.chance(0.5), isEarly: random.chance(0.25) };
 }
 
 /** The phases of a run, each with its checks. */
@@ -100,13 +122,23 @@ class Run {
   readonly #status: () => Promise<string[]>;
   readonly #pauseMsMax: number;
 
-  constructor(private readonly site: Site, private readonly slow: Host, delayMs: number, cause?: Straggling) {
+  constructor(
+    private readonly site: Site,
+    private readonly slow: Host,
+    private readonly delayMs: number,
+    cause?: Straggling,
+  ) {
     this.#pauseMsMax = PAUSE.ms + PAUSE.delays * delayMs;
     const sound = site.hosts.filter((host) => host !== slow);
     const pool = impatientPool(cause === undefined ? this.#pauseMsMax : POOL_TIMEOUT_MS);
     // Where nothing steps aside, a round of many steps would outlast a Sentinel client's timeout.
     const open = cause === undefined ? [] : sound;
-    this.#users = startUsers(site, slow, sound[0]!, open, { ...USERS, "an impatient pool": pool });
+    this.#users = startUsers(site, slow, sound[0]!, open, {
+      ...USERS,
+      "an impatient pool": pool,
+      [READER]: reader,
+      [GROWER]: grower,
+    });
     this.#status = startOperator(site, sound[0]!);
   }
 
@@ -134,13 +166,29 @@ class Run {
     await checkStatus(site, this.#status, `${addressOf(slow)} has stepped aside for ${SYMPTOMS[cause]}`);
   }
 
-  /** A sound machine dies, so writes need the straggler. */
-  async rejoinsWithout(dead: Host): Promise<void> {
-    for (const [name, user] of this.#users) if (name !== PLAIN_USER) void user.stop();
-    await this.site.pass(WARM_UP_MS);
-    for (const machine of [dead.master, dead.node]) machine.kill("power");
-    await this.#reaches("served after a death", this.#haveAllGoneOn([PLAIN_USER]), REJOIN_MS_MAX);
-    for (const machine of [dead.master, dead.node]) machine.start();
+  /**
+   * A fault strikes a sound machine. The slow machine and the third one are a majority with working disks, and have an
+   * in-sync replica. So they must serve reads and writes.
+   */
+  async outlasts({ fault, isAtOwner }: Second): Promise<void> {
+    const { site, slow } = this;
+    for (const [name, user] of this.#users) if (name !== READER && name !== GROWER) void user.stop();
+    await site.pass(WARM_UP_MS);
+    const sound = site.hosts.filter((host) => host !== slow);
+    const victim = sound.find((host) => (host === site.ownerOf(0)) === isAtOwner) ?? sound[0]!;
+    const { noticedAfterMs, begin }: SecondFault = SECOND_FAULTS[fault];
+    const limitMs = SECOND_PAUSE.ms + SECOND_PAUSE.delays * this.delayMs + noticedAfterMs;
+    for (const user of this.#users.values()) user.takeLongestMs();
+    site.cluster.trace(`${fault} strikes ${victim.node.name}`);
+    this.figures.push(`${fault} at ${victim === site.ownerOf(0) ? "the owner" : "a follower"}`);
+    const end = begin(site, victim);
+    await site.pass(limitMs + SECOND_LASTS_MS);
+    const [reads, writes] = [READER, GROWER].map((name) => known(this.#users.get(name), name).longestMs);
+    this.figures.push(`reads paused for ${reads!.toFixed()} ms, writes for ${writes!.toFixed()} ms`);
+    if (Math.max(reads!, writes!) > limitMs) {
+      site.cluster.violated(`${fault} paused users for over ${limitMs} ms`);
+    }
+    end();
   }
 
   async recovers(): Promise<void> {

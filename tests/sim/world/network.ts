@@ -99,6 +99,8 @@ export class SimNetwork<L> {
   readonly #narrow = new Set<string>();
   /** Extra latency between two names. */
   readonly #slow = new Map<string, number>();
+  /** The bytes per second that each stream between two names carries, where that is limited. */
+  readonly #throttled = new Map<string, number>();
   /** By process name: when a link from or to it last healed. */
   readonly #mendedMs = new Map<string, number>();
   #nextPort = 40_000;
@@ -125,6 +127,17 @@ export class SimNetwork<L> {
   delayMs(from: SimProcess, to: SimProcess): number {
     const slowMs = this.#slow.size === 0 ? 0 : this.#slow.get(`${from.name}>${to.name}`) ?? 0;
     return this.latencyMs() + slowMs;
+  }
+
+  /** How long a stream between the two is busy with a message of this size. */
+  busyMs(from: SimProcess, to: SimProcess, bytes: number): number {
+    if (this.#throttled.size === 0) return 0;
+    return 1000 * bytes / (this.#throttled.get(`${from.name}>${to.name}`) ?? Infinity);
+  }
+
+  /** Limits the bandwidth of each stream on this way; Infinity ends that. */
+  throttle(from: string, to: string, bytesPerSecond: number): void {
+    this.#throttled.set(`${from}>${to}`, bytesPerSecond);
   }
 
   isCut(from: SimProcess, to: SimProcess): boolean {

@@ -197,6 +197,8 @@ export class SimStream implements Link {
         if (this.open && from.stuckBytes > 0) this.reset(new UnreachableError("connection lost: no reply"));
       });
     }
+    const busyMs = network.busyMs(from.process, to.process, bytes.length);
+    if (busyMs > 0) from.lastArrivalMs = Math.max(network.scheduler.nowMs, from.lastArrivalMs) + busyMs;
     this.transmit(from, arrive);
     if (from.drainPending || !network.random.chance(network.settings.backPressure)) return !from.drainPending;
     network.count("back-pressure");

@@ -11,6 +11,16 @@ const SCENARIOS: readonly Scenario[] = [
   { fault: "overloaded under equal quotas", role: "owner", layout: "one slot", delayMs: 90 },
 ];
 
+/** A follower without bandwidth steps aside as an owner too, and its successor needs the straggler to start. */
+const WITHOUT_BANDWIDTH: Scenario = {
+  ...{ fault: "a starved process", role: "third", layout: "3 shards", delayMs: 90 },
+  second: { fault: "little bandwidth", isAtOwner: true },
+};
+
+Deno.test("all users are served when a second machine lacks bandwidth", async () => {
+  assertEquals((await runSlow(WITHOUT_BANDWIDTH, 122)).violations, []);
+});
+
 for (const scenario of SCENARIOS) {
   Deno.test(`all users are served while a machine stays slow: ${nameOf(scenario)}`, async () => {
     assertEquals((await runSlow(scenario, 1)).violations, []);

@@ -669,7 +669,18 @@ export interface FollowerStatus {
   /** Its unacknowledged records in the slot where it lags most. */
   lag: number;
   /** Absent if no snapshot is being sent. */
-  transfer: TransferStatus | undefined;
+  transfer:
+    | TransferStatus
+    | undefined;
+  /** The committed bytes that it lacks, in all slots together. A release before 0.9 leaves this out. */
+  lagBytes?:
+    | number
+    | undefined;
+  /**
+   * How long it would need for those bytes at its recent speed, if writes stopped now. Absent if it has acknowledged
+   * nothing yet.
+   */
+  catchUpMs?: number | undefined;
 }
 
 /** The replicas of a slot had diverged. */
@@ -4285,7 +4296,16 @@ export const TransferStatus = {
 };
 
 function createBaseFollowerStatus(): FollowerStatus {
-  return { node: undefined, address: "", slots: 0, inSync: 0, lag: 0, transfer: undefined };
+  return {
+    node: undefined,
+    address: "",
+    slots: 0,
+    inSync: 0,
+    lag: 0,
+    transfer: undefined,
+    lagBytes: undefined,
+    catchUpMs: undefined,
+  };
 }
 
 export const FollowerStatus = {
@@ -4307,6 +4327,12 @@ export const FollowerStatus = {
     }
     if (message.transfer !== undefined) {
       TransferStatus.encode(message.transfer, writer.uint32(50).fork()).ldelim();
+    }
+    if (message.lagBytes !== undefined) {
+      writer.uint32(57).double(message.lagBytes);
+    }
+    if (message.catchUpMs !== undefined) {
+      writer.uint32(65).double(message.catchUpMs);
     }
     return writer;
   },
@@ -4359,6 +4385,20 @@ export const FollowerStatus = {
           }
 
           message.transfer = TransferStatus.decode(reader, reader.uint32(), message.transfer);
+          continue;
+        case 7:
+          if (tag !== 57) {
+            break;
+          }
+
+          message.lagBytes = reader.double();
+          continue;
+        case 8:
+          if (tag !== 65) {
+            break;
+          }
+
+          message.catchUpMs = reader.double();
           continue;
       }
       reader.skip(tag);
