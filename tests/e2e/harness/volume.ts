@@ -4,6 +4,8 @@ import { run } from "./system.ts";
 
 /** The file is sparse. */
 const BYTES = 2 ** 31;
+/** What a full volume has left. That is less than kv's default reserve. */
+const LEFT_BYTES = 60 << 20;
 
 export class Volume implements Disposable {
   readonly #image: string;
@@ -29,7 +31,27 @@ export class Volume implements Disposable {
     this.#mount();
   }
 
+  /** Blocks all writes and fsyncs until {@link thaw}. A process that waits for one cannot be killed meanwhile. */
+  freeze(): void {
+    run("fsfreeze", "--freeze", this.path);
+  }
+
+  thaw(): void {
+    thaw(this.path);
+  }
+
+  /** Takes nearly all free space until {@link unfill}, as another program would. */
+  fill(): void {
+    const freeBytes = Number(run("df", "--output=avail", "--block-size=1", this.path).split("\n")[1]);
+    run("fallocate", "--length", String(freeBytes - LEFT_BYTES), `${this.path}/ballast`);
+  }
+
+  unfill(): void {
+    Deno.removeSync(`${this.path}/ballast`);
+  }
+
   [Symbol.dispose](): void {
+    this.thaw();
     run("umount", "--lazy", this.path);
   }
 
@@ -48,5 +70,13 @@ export class Volume implements Disposable {
 /** For the volumes of a process that was killed. */
 export function unmountBelow(directory: string): void {
   const paths = run("findmnt", "--list", "--noheadings", "--output", "TARGET").split("\n");
-  for (const path of paths.filter((each) => each.startsWith(`${directory}/`))) run("umount", "--lazy", path);
+  for (const path of paths.filter((each) => each.startsWith(`${directory}/`))) {
+    thaw(path);
+    run("umount", "--lazy", path);
+  }
+}
+
+/** The command fails if the file system is not frozen. */
+function thaw(path: string): void {
+  run("sh", "-c", 'fsfreeze --unfreeze "$0" || true', path);
 }

@@ -4,7 +4,7 @@ import { returnWithOldWrites } from "./hangs.ts";
 import type { Machine } from "./machine.ts";
 import { deafOwners, forgetfulFirewall, wrongMtu } from "./networks.ts";
 import { overlappingFaults } from "./overlap.ts";
-import { slowMachines } from "./slow.ts";
+import { secondFaults, slowMachines } from "./slow.ts";
 import type { Stage } from "./stage.ts";
 import {
   drawEnd,
@@ -41,6 +41,7 @@ export const EPISODES: Readonly<Record<string, Episode>> = {
   "deaf": { weight: 1, play: deafOwners },
   "old-writes": { weight: 1, play: returnWithOldWrites },
   "slow": { weight: 1, play: slowMachines },
+  "second-faults": { weight: 1, play: secondFaults },
 };
 
 const ORDERS = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] as const;

@@ -17,7 +17,7 @@ export class Machine {
   #isUnplugged = false;
 
   /** @param volume holds its directory. Without one, a power loss keeps what has not been fsynced. */
-  constructor(readonly peer: Peer<Host>, private readonly volume: Volume | undefined) {}
+  constructor(readonly peer: Peer<Host>, readonly volume: Volume | undefined) {}
 
   get name(): string {
     return this.#host.name;
