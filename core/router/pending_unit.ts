@@ -19,6 +19,8 @@ const FAILED_GATHERINGS_MAX = 2;
  * unit counts as touching any key, so its order does not depend on the keys that are left out.
  */
 const ROUTING_KEYS = 16;
+/** A MULTI with more commands is long from the start, since an attempt in a batch would often be work in vain. */
+const SHORT_MULTI_COMMANDS_MAX = 1500;
 /** The size limit of a unit on the direct path. A larger one would gain nothing by it. */
 const DIRECT_BYTES_MAX = 256 << 10;
 /** An empty list that all messages share. It is never changed. */
@@ -160,7 +162,10 @@ export class PendingUnit {
     for (const { key } of watched) bytes += key.length + 4 * FIELD_BYTES;
     if (content.replay !== undefined) bytes += JSON.stringify(content.replay).length;
     const first = multi ? undefined : commandNamed(calls[0]?.[0]);
-    const isLarge = this.isLong = this.goesAlone = isLargeRequest(bytes, wordsOf(content));
+    const isLarge = isLargeRequest(bytes, wordsOf(content));
+    // A replay of another Redis has no rivals for its keys, and gains nothing by waiting in the owner's queue.
+    const isLongMulti = calls.length > SHORT_MULTI_COMMANDS_MAX && content.replay === undefined;
+    this.isLong = this.goesAlone = isLarge || isLongMulti;
     if (isLarge && first?.blocking === undefined) {
       this.#keys = calls.slice(0, ROUTING_KEYS).flatMap((args) => keysOfCall(args).slice(0, ROUTING_KEYS))
         .map((key) => rowName(content.db, key));
@@ -258,7 +263,8 @@ export class PendingUnit {
    * it, since the node records that only for whole batches.
    */
   get mayRunDirectly(): boolean {
-    return this.notBeforeMs === 0 && this.#bytes <= DIRECT_BYTES_MAX && !this.content.tracking?.author;
+    const isShort = this.#bytes <= DIRECT_BYTES_MAX && !this.isLong;
+    return this.notBeforeMs === 0 && isShort && !this.content.tracking?.author;
   }
 
   /**

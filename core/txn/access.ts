@@ -29,11 +29,11 @@ export class KeyAccess {
   }
 
   /**
-   * Whether every claim on a key of this slot succeeds now, because no key is lent out or pinned. It is always false
-   * unless the cluster assigns keys to slots by ranges of hash slots.
+   * Whether only a pin can stand in the way of a claim on a key of this slot, because no key is lent out. It is always
+   * false unless the cluster assigns keys to slots by ranges of hash slots.
    */
   get isUncontested(): boolean {
-    return this.#hasRanges && this.grantor.isEmpty && this.parts.pins.isEmpty;
+    return this.#hasRanges && this.grantor.isEmpty;
   }
 
   /**

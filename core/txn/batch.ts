@@ -46,6 +46,11 @@ export interface RunnableUnit {
   /** Whether the unit runs a script, so that SCRIPT KILL applies to it. */
   hasScript?(): boolean;
   /**
+   * Whether the unit is a MULTI without scripts. It writes only keys that it declares, and its work is bounded by its
+   * commands, so it may get precedence over older units.
+   */
+  isPlainMulti?(): boolean;
+  /**
    * Whether the unit may still add data when a node's memory budget is full, but not yet far exceeded. That holds for
    * commands that Redis runs when it is out of memory.
    */

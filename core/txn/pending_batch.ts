@@ -20,6 +20,7 @@ import { StagedRun } from "./staged/run.ts";
 import { messagesRow } from "./messages.ts";
 import { BatchPeeker } from "./peeks/batch_peeker.ts";
 import { ageOf, priorityOf } from "./pins.ts";
+import { MultiStart, type Start } from "./execution/precedence.ts";
 import { Run } from "./execution/run.ts";
 import { MemoryWait, type Shortage } from "./execution/run_memory.ts";
 import { MANY_NAMES } from "./execution/run_misses.ts";
@@ -75,6 +76,7 @@ export interface BatchParts extends SlotParts {
 export class PendingBatch implements Waiting {
   pinned: Set<string> | undefined;
   readonly priority: number;
+  isQueued = false;
   readonly #ages: number[] = [];
   readonly #drawn: number[][] = [];
   readonly #arrivedMs: number;
@@ -82,6 +84,8 @@ export class PendingBatch implements Waiting {
   #activeMs: number;
   /** The run of a long unit, from its first slice until it is logged or dropped. */
   #sliced: SlicedRun | undefined;
+  /** Decides when the long unit's runs begin. It is false unless that unit is a MULTI without scripts. */
+  #multiStart: MultiStart | false | undefined;
   /**
    * The staged run of the batch's one unit, once that has turned out large. The batch then has no sliced run, and no
    * pins.
@@ -153,6 +157,7 @@ export class PendingBatch implements Waiting {
    * @param begun a run that the direct path has begun, which takes the place of a new one
    */
   poll(nowMs: number, begun?: Run): PollOutcome {
+    this.isQueued = false;
     if (this.#large !== undefined) return this.#pollLarge(this.#large, nowMs);
     const admission = this.#admit(nowMs);
     if (admission !== "may-run") return admission;
@@ -291,15 +296,11 @@ export class PendingBatch implements Waiting {
       if (this.#sliced.hasScanned && mayBeLarge(this.parts, this.batch.units[0]!)) {
         return this.#enlarge(nowMs);
       }
+      this.#sliced.keepPins();
       this.#dropSliced();
     }
     if (this.#memoryWait?.isBlocked) return this.#awaitMemory(this.#memoryWait, nowMs);
-    if (this.#sliced === undefined) {
-      this.#misses = [];
-      this.#missedClaims = [];
-      this.#sliced = new SlicedRun(this.parts, this, () => this.newRun());
-      return "waiting";
-    }
+    if (this.#sliced === undefined) return this.#beginSliced(nowMs);
     this.#memoryWait?.end();
     const run = this.#sliced.advance();
     this.#activeMs = this.parts.clock.monotonicMs();
@@ -309,10 +310,26 @@ export class PendingBatch implements Waiting {
     if (run.misses.claims.some((claim) => this.parts.access.isBehindLarge(claim, nowMs))) {
       this.#reportProgress(nowMs);
     }
+    this.#sliced.endPrecedence();
+    if (run.misses.all.length > 0) this.#sliced.keepPins();
     const outcome = this.#finishOrWait(run, false, nowMs);
     // In the remaining case the run only waits for a file lock, and need not begin again.
     if (outcome === "done" || run.misses.all.length > 0) this.#dropSliced();
     return outcome;
+  }
+
+  /** Begins a run of the long unit, unless that is a MULTI which must wait for its turn. */
+  #beginSliced(nowMs: number): "waiting" {
+    const { parts, priority, batch: { units: [unit] } } = this;
+    this.#misses = [];
+    this.#missedClaims = [];
+    this.#multiStart ??= unit!.isPlainMulti?.() === true &&
+      new MultiStart(parts, parts.access.grantor, unit!, priority);
+    const start: Start = this.#multiStart ? this.#multiStart.poll(nowMs) : "by-age";
+    this.isQueued = start === "queued";
+    if (start === "queued" || start === "pinned") this.#activeMs = nowMs;
+    else this.#sliced = new SlicedRun(parts, this, () => this.newRun(), start === "with-precedence");
+    return "waiting";
   }
 
   #foundNoRoom(shortage: Shortage, nowMs: number): PollOutcome {
@@ -527,6 +544,8 @@ export class PendingBatch implements Waiting {
   /** Appends one record: the effects on this slot, an outbox row with those on others, and the reply. */
   #log(run: Run, own: Effect[], foreign: ReadonlyMap<number, Effect[]>, outcome: number): void {
     const { batch, parts: { owner, access: { holder }, subscribers, clock, latency } } = this;
+    // The run need not be told of its own writes.
+    this.#dropSliced();
     const reply = batch.kind === "write" && outcome === Outcome.Replied
       ? this.#replyRow(run.results)
       : undefined;
@@ -634,6 +653,7 @@ export class PendingBatch implements Waiting {
    */
   #waitUnless(isOver: boolean, refusal: KvError): "waiting" {
     if (isOver || this.parts.owner.state === "closed") throw refusal;
+    this.#sliced?.endPrecedence();
     return "waiting";
   }
 

@@ -4,6 +4,8 @@ import { groupOf } from "../keyspace/groups.ts";
 import type { RowName } from "../keyspace/rows.ts";
 import { type KeyLayout, MSN_MAX } from "../platform/limits.ts";
 import { type GrantScope, isGroup, isPrefix, partOf, startOf } from "./delegation/names.ts";
+import type { PausedRuns } from "./execution/slices.ts";
+import type { UsedKey } from "./execution/used_keys.ts";
 
 /**
  * The highest value to which an age sent by a client can advance the node's Lamport clock. A priority packs an age and
@@ -56,7 +58,10 @@ export interface Pinner {
   pinned?: Set<string> | undefined;
 }
 
-/** The pins at one slot, on its own keys and on those of other slots. They affect progress only, never safety. */
+/**
+ * The pins at one slot, on its own keys and on those of other slots. They affect progress only, never safety. A waiter
+ * adds its pins one by one, and a sliced run pins all keys that it has used.
+ */
 export class Pins {
   /**
    * The waiters that have pinned each key. A key in a group is also entered under `partOf(group, slot)`, so that a
@@ -64,11 +69,7 @@ export class Pins {
    */
   readonly #pinners = new Map<string, Set<Pinner>>();
 
-  constructor(private readonly layout: KeyLayout) {}
-
-  get isEmpty(): boolean {
-    return this.#pinners.size === 0;
-  }
+  constructor(private readonly layout: KeyLayout, private readonly runs: PausedRuns) {}
 
   /** Pins the key for the pinner, which keeps younger units from changing it. `slot` is the key's own slot. */
   add(pinner: Pinner, key: RowName, slot: number): void {
@@ -90,12 +91,32 @@ export class Pins {
     pinner.pinned = undefined;
   }
 
-  /** Whether a unit that is older than `priority` has pinned a key that the name covers in this slot. */
+  /**
+   * Whether the unit of this priority must leave the name alone: an older unit, or a run with precedence, has pinned a
+   * key that the name covers in this slot.
+   */
   defends(name: GrantScope, slot: number, priority: number): boolean {
-    if (this.isEmpty) return false;
+    return (this.#heedsWaiters(priority) && this.#waiterDefends(name, slot, priority)) ||
+      this.runs.defend(name, slot, priority);
+  }
+
+  /** Like {@link defends}, for a key of a run. It builds the key's name only if waiters have pins. */
+  defendsKey(key: UsedKey, priority: number): boolean {
+    return (this.#heedsWaiters(priority) && this.#waiterDefends(key.rowName, key.slot, priority)) ||
+      (!this.runs.isEmpty && this.runs.defendKey(key.space, key.packed, priority));
+  }
+
+  /** A run with precedence began when no older waiter had pinned its keys. Pins that came later do not stop it. */
+  #heedsWaiters(priority: number): boolean {
+    return this.#pinners.size > 0 && !this.runs.isPrecedent(priority);
+  }
+
+  #waiterDefends(name: GrantScope, slot: number, priority: number): boolean {
     if (isPrefix(name)) {
       const start = startOf(name);
-      return this.#pinners.keys().some((key) => key.startsWith(start) && this.defends(key, slot, priority));
+      return this.#pinners.keys().some((key) =>
+        key.startsWith(start) && this.#waiterDefends(key, slot, priority)
+      );
     }
     for (const pinner of this.#pinners.get(isGroup(name) ? partOf(name, slot) : name) ?? []) {
       if (pinner.priority < priority) return true;

@@ -79,11 +79,11 @@ export class SlotTransactions {
     readonly owner: SlotOwner,
     private readonly activate: (slot: SlotTransactions) => void,
   ) {
-    const pausedRuns = new PausedRuns(node.turns, owner.slot, owner.appender.pending, node.config);
+    const pausedRuns = new PausedRuns(node.turns, owner.appender.pending, node.config);
     const parts = {
       ...node,
       owner,
-      pins: new Pins(node.config),
+      pins: new Pins(node.config, pausedRuns),
       reruns: new Reruns(),
       pausedRuns,
       wake: () => this.#wake(),

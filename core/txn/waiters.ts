@@ -11,6 +11,8 @@ export type PollOutcome = "done" | "waiting";
 export interface Waiting extends Pinner {
   /** Set if this waiter only keeps keys pinned for the next attempt of a unit. It ends when that attempt arrives. */
   readonly isReservation?: true;
+  /** Whether this is a long MULTI that only waits for its turn to run with precedence. */
+  readonly isQueued?: boolean;
   /** Checks what the waiter waits for, repeats its requests, and goes on if it can. */
   poll(nowMs: number): PollOutcome;
   /** Ends the waiter with an error, as when the slot is no longer served here. */
@@ -35,6 +37,10 @@ export class Waiters {
 
   add(waiting: Waiting): void {
     this.#all.splice(this.#all.findLastIndex(({ priority }) => priority <= waiting.priority) + 1, 0, waiting);
+  }
+
+  olderThan(priority: number): Waiting[] {
+    return this.#all.filter((waiting) => waiting.priority < priority);
   }
 
   /** Keeps keys pinned until `untilMs`, and calls `renew` meanwhile. */

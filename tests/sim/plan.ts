@@ -57,6 +57,8 @@ export interface TransactionPlan {
   readonly hasFlushes?: boolean;
   /** This share of the operations are pipelines of several transactions. */
   readonly pipelineShare: number;
+  /** This share of the MULTIs have over a thousand commands. */
+  readonly longMultiShare?: number;
 }
 
 const QUEUE_KINDS = ["list", "moved", "sorted set", "stream", "scripted"] as const;
@@ -418,6 +420,7 @@ function drawTransactions(random: SeededRandom, profile: string): TransactionPla
     hasCaches: isOwn && random.fork("caches").chance(0.6),
     hasFlushes: (isOwn || isBeside) && random.fork("flushes").chance(0.4),
     pipelineShare: random.pick([0, 0.1, 0.4]),
+    longMultiShare: isOwn ? random.fork("long MULTIs").pick([0, 0, 0, 0.3]) : 0,
   };
 }
 

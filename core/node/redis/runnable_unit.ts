@@ -4,7 +4,7 @@ import { permissionsOf } from "../../acl/rights.ts";
 import { type Context, type Rows, rowsWith } from "../../keyspace/context.ts";
 import { encodedRow } from "../../keyspace/drafts.ts";
 import { numberCalls } from "../../keyspace/redis/call_numbers.ts";
-import type { Args } from "../../keyspace/redis/command.ts";
+import { type Args, keyCountOf } from "../../keyspace/redis/command.ts";
 import { FootprintRecorder } from "../../keyspace/redis/footprint.ts";
 import { asReplica, runReplay } from "../../keyspace/redis/replica.ts";
 import { runUnit } from "../../keyspace/redis/session.ts";
@@ -86,7 +86,14 @@ export class RunnableRedisUnit implements RunnableUnit {
   }
 
   declaresMoreThan(count: number): boolean {
-    return declaresMoreThan(this.unit, count);
+    const { calls, watched } = this.unit;
+    // Counting keys with their repeats is far cheaper than telling them apart.
+    let atMost = watched.length;
+    for (const args of calls) {
+      const command = commandNamed(args[0]);
+      if (command !== undefined) atMost += keyCountOf(command, args);
+    }
+    return atMost > count && declaresMoreThan(this.unit, count);
   }
 
   pieces(keysMax: number): Pieces | undefined {
@@ -95,6 +102,10 @@ export class RunnableRedisUnit implements RunnableUnit {
 
   hasScript(): boolean {
     return this.unit.calls.some(([name]) => commandNamed(name)?.isScripted);
+  }
+
+  isPlainMulti(): boolean {
+    return this.unit.multi && !this.unit.isBundle && !this.hasScript();
   }
 
   mayNeedPushBack(): boolean {

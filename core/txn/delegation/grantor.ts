@@ -199,6 +199,17 @@ export class Grantor {
     }
   }
 
+  get hasWishes(): boolean {
+    return this.#wishes.size > 0;
+  }
+
+  /** Whether the key is here, and a unit that is older than `priority` has lately asked for it in vain. */
+  isWishedFor(key: RowName, priority: number, nowMs: number): boolean {
+    const wishes = overlapping(this.#wishes, key, this.parts.config).map((name) => this.#wishes.get(name)!);
+    return wishes.some((wish) => wish.priority < priority && wish.untilMs > nowMs) &&
+      this.delegationOf(key) === undefined;
+  }
+
   /**
    * Tells the oldest asker of each name that has become free to ask again now. It would otherwise wait out its backoff.
    */

@@ -8,13 +8,14 @@ import type { PackedKey } from "../../storage/entries/packed_key.ts";
 import type { Claim } from "../access.ts";
 import type { ForeignRows, HeldRow, Need } from "../delegation/foreign_rows.ts";
 import type { GrantScope } from "../delegation/names.ts";
+import type { UsedKey } from "./used_keys.ts";
 
 /**
  * All that a run knows of one row, in one object with three roles. It is the current command's claim on the key, which
  * each command renews; a page has no claim. It holds the run's write, if there is one. Once appended, it is a row of
  * the pending record, and never changes.
  */
-export class Cell extends PendingRow<Value> implements Claim {
+export class Cell extends PendingRow<Value> implements Claim, UsedKey {
   /**
    * The number of the command that has last claimed the key, or 0 if none has. `writes` and `holds` describe that
    * command's claim.
@@ -37,6 +38,7 @@ export class Cell extends PendingRow<Value> implements Claim {
   storedBytes = 0;
   /** The next cell in its bucket of the overlay. */
   next: Cell | undefined = undefined;
+  sameHash: UsedKey | undefined = undefined;
 
   #rowName: RowName | undefined = undefined;
   #name: GrantScope | undefined = undefined;

@@ -78,6 +78,8 @@ export class Run implements RunHooks {
   #unit: RunnableUnit | undefined;
   #index = 0;
   #draws = 0;
+  /** Whether the current unit is a MULTI without scripts, once that has been asked. */
+  #isPlainMulti: boolean | undefined;
   /**
    * The value of the run's spent fuel at which `spend` next checks the limits on work and memory. No limit can be
    * reached earlier. V8 inlines `spend` into each caller, so it compares only this one number.
@@ -283,6 +285,7 @@ export class Run implements RunHooks {
     this.#unit = unit;
     this.#index = index;
     this.#draws = 0;
+    this.#isPlainMulti = undefined;
     this.#fuel.beginUnit(mayBeLarge(this.parts, unit));
     this.#placement.beginUnit();
     this.memory.beginUnit(unit);
@@ -430,10 +433,16 @@ export class Run implements RunHooks {
     for (;;) {
       const step = steps.next();
       if (step.done) return step.value;
+      if (this.rows.hasMetPin && this.#stopsAtPin()) throw MISSED;
       if (!this.#fuel.endStep()) continue;
       if (this.misses.touchesTooMuch && mayBeLarge(this.parts, this.#unit!)) throw TOO_MANY;
       yield;
     }
+  }
+
+  /** Whether the current unit ends at a pin. The rest of a MULTI's trial would find nothing that must be asked for. */
+  #stopsAtPin(): boolean {
+    return this.#isPlainMulti ??= this.#unit!.isPlainMulti?.() === true;
   }
 
   /**
@@ -454,6 +463,7 @@ export class Run implements RunHooks {
       age: this.ages[this.#index]!,
       fuel: this.#fuel.ofUnit,
       hasReachedLimit: outcome instanceof Refusal || outcome === TOO_LARGE,
+      hasStoppedAtPin: this.rows.hasMetPin && this.#stopsAtPin(),
     });
     return verdict === "large" ? this.#large() : verdict;
   }

@@ -22,6 +22,11 @@ export const MANY_NAMES = 1000;
  * A front end's unit whose trial spends more fuel than this is long, since each further attempt would repeat that work.
  */
 const TRIAL_FUEL_MAX = 5000;
+/**
+ * A MULTI that has spent more fuel than this when it meets a pin is long. It then waits for its turn at the owner,
+ * instead of repeating that work with each attempt.
+ */
+const PINNED_FUEL_MAX = 500;
 /** The most keys that a long unit may touch. With more it becomes large. */
 const SLICED_KEYS_MAX = 32_768;
 /**
@@ -39,6 +44,8 @@ export interface Trial {
   readonly fuel: number;
   /** Whether the trial has ended at a limit, so that the unit would not get to its further keys. */
   readonly hasReachedLimit: boolean;
+  /** Whether the unit is a MULTI that has ended at the first pin that it met. */
+  readonly hasStoppedAtPin: boolean;
 }
 
 /**
@@ -91,9 +98,12 @@ export class RunMisses {
    * Decides whether the current unit, which has misses, waits for them, becomes long or large, or is refused. If it
    * waits, its misses are kept.
    */
-  judge({ unit, index, age, fuel, hasReachedLimit }: Trial): Attempted | "large" {
+  judge(trial: Trial): Attempted | "large" {
+    const { unit, age, fuel, hasReachedLimit, hasStoppedAtPin } = trial;
     const { parts, rows } = this;
+    if (hasStoppedAtPin && fuel > PINNED_FUEL_MAX && unit.isLong === false) return { isLong: true };
     const claims = rows.claims.filter(needsMessages);
+    if (hasStoppedAtPin) return this.#wait(trial, claims, claims);
     // The keys of a group need one name per slot, however many they are.
     const names = new Map(claims.map((claim) => [partOf(claim.name, claim.slot), claim]));
     const isOnlyCold = rows.misses.length === rows.cold?.misses;
@@ -111,16 +121,17 @@ export class RunMisses {
     for (const claim of ahead) names.set(partOf(claim.name, claim.slot), claim);
     const isCostly = names.size >= MANY_NAMES || fuel > TRIAL_FUEL_MAX;
     if ((isCostly || trials >= TRIALS.long) && unit.isLong === false) return { isLong: true };
-    if (this.mode === "sliced") {
-      // A sliced unit has pinned its keys already.
-      this.waitFor(names.values());
-      this.all.push(...rows.clockMisses());
-    } else {
-      this.waitFor([...claims, ...ahead]);
-      if (this.#sharesKeyWithLong(claims)) {
-        this.isBehindLong = true;
-        return { isBehindLong: true };
-      }
+    // A sliced unit pins the keys that it has touched by itself.
+    return this.#wait(trial, claims, this.mode === "sliced" ? names.values() : [...claims, ...ahead]);
+  }
+
+  /** Has the batch wait for the current unit's misses, and pin the `wanted` keys. Returns the unit's result. */
+  #wait({ unit, index }: Trial, claims: readonly Cell[], wanted: Iterable<Cell>): Attempted {
+    this.waitFor(wanted);
+    if (this.mode === "sliced") this.all.push(...this.rows.clockMisses());
+    else if (this.#sharesKeyWithLong(claims)) {
+      this.isBehindLong = true;
+      return { isBehindLong: true };
     }
     (this.waiting ??= new Map()).set(unit.connection, index);
     return this.#isContended(claims) ? { isContended: true } : {};

@@ -1,4 +1,4 @@
-/** One run of a long unit, slice by slice. It pins each key before the event loop turns. */
+/** One run of a long unit, slice by slice. The keys that it has used are pinned while it pauses. */
 
 import type { PausedRun } from "./slices.ts";
 import type { Pinner } from "../pins.ts";
@@ -12,15 +12,14 @@ import type { SlotParts } from "../slot.ts";
 export class SlicedRun {
   readonly #state: PausedRun;
   #run: Run | undefined;
-  /** The number of the run's claims whose keys have been pinned so far. */
-  #pinned = 0;
 
   constructor(
     private readonly parts: SlotParts,
     private readonly pinner: Pinner,
     private readonly newRun: () => Run,
+    hasPrecedence: boolean,
   ) {
-    this.#state = parts.pausedRuns.begin(parts.wake);
+    this.#state = parts.pausedRuns.begin(parts.wake, pinner.priority, hasPrecedence);
   }
 
   get hasTurn(): boolean {
@@ -43,15 +42,22 @@ export class SlicedRun {
   advance(): Run | undefined {
     const run = this.#run ??= this.newRun();
     if (!run.isFinished) run.execute();
-    const { claims } = run.rows;
-    for (; this.#pinned < claims.length; this.#pinned++) {
-      const { rowName: key, slot } = claims[this.#pinned]!;
-      this.parts.pins.add(this.pinner, key, slot);
-      this.#state.use(key, slot);
-    }
+    // The rest of a trial only looks for further misses.
+    if (run.rows.misses.length > 0) this.endPrecedence();
+    this.#state.keys.claims = run.rows.claims;
     this.#state.scanned = run.rows.scanned;
     this.parts.turns.request(this.#state);
     return run.isFinished ? run : undefined;
+  }
+
+  /** Makes the run yield to older units from now on. It must be called as soon as the run waits for anything. */
+  endPrecedence(): void {
+    this.parts.pausedRuns.endPrecedence(this.#state);
+  }
+
+  /** Hands the run's pins to its unit, so that they outlast the run, and defend the keys for the next one. */
+  keepPins(): void {
+    for (const { rowName, slot } of this.#state.keys.claims) this.parts.pins.add(this.pinner, rowName, slot);
   }
 
   close(): void {

@@ -1,20 +1,14 @@
 /** Long units run in slices, one per turn of the event loop. Between two slices the node goes on with all other keys. */
 
-import { groupOf } from "../../keyspace/groups.ts";
 import { type RowName, rowName } from "../../keyspace/rows.ts";
+import { assert } from "../../platform/assert.ts";
 import type { KeyLayout } from "../../platform/limits.ts";
 import { type Budgeted, scaled } from "../../platform/memory/sizes.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { PendingRecords } from "../../replication/pending.ts";
-import {
-  type GrantScope,
-  isGroup,
-  isPrefix,
-  meetsPrefix,
-  partOf,
-  prefixName,
-  startOf,
-} from "../delegation/names.ts";
+import { type PackedKey, packedKey } from "../../storage/entries/packed_key.ts";
+import { type GrantScope, meetsPrefix, prefixName } from "../delegation/names.ts";
+import { UsedKeys } from "./used_keys.ts";
 
 /**
  * The most long units that a node runs at a time; further ones wait. Each may hold a Lua heap and a large reply, so a
@@ -28,11 +22,8 @@ export class PausedRun {
   hasTurn = false;
   /** Whether the run must begin again, because what it has read may be stale. */
   isAbandoned = false;
-  /**
-   * The row names of the keys that the run has used. For a key in a group it also has `partOf(group, slot)`, so that
-   * giving the group back to that slot is noticed too.
-   */
-  readonly #used = new Set<string>();
+  /** The keys that the run has used. They are also its pins. */
+  readonly keys: UsedKeys;
   /**
    * The key prefixes that the run has scanned. It depends on all keys under them, including absent ones, which no pin
    * protects.
@@ -42,23 +33,24 @@ export class PausedRun {
   /**
    * Creates the state of a run that has used no keys yet.
    *
-   * @param wake makes the run's slot poll it
+   * @param wake makes the run's slot poll its waiters
    */
-  constructor(readonly wake: () => void, private readonly layout: KeyLayout) {}
-
-  use(key: RowName, slot: number): void {
-    const group = groupOf(key, this.layout);
-    this.#used.add(key);
-    if (group !== undefined) this.#used.add(partOf(group, slot));
+  constructor(readonly wake: () => void, readonly priority: number, layout: KeyLayout) {
+    this.keys = new UsedKeys(layout);
   }
 
   uses(name: GrantScope, slot: number): boolean {
-    if (this.scanned?.values().some((start) => meetsPrefix(name, prefixName(start)))) return true;
-    if (isPrefix(name)) {
-      const start = startOf(name);
-      return this.#used.values().some((key) => key.startsWith(start));
-    }
-    return this.#used.has(isGroup(name) ? partOf(name, slot) : name);
+    return this.#hasScanned(name) || this.keys.meets(name, slot);
+  }
+
+  /** Like {@link uses}, for a row whose name need not be built. */
+  usesRow(space: number, key: string): boolean {
+    const isScanned = this.scanned !== undefined && this.#hasScanned(rowName(space, key));
+    return isScanned || this.keys.has(space, packedKey(key));
+  }
+
+  #hasScanned(name: GrantScope): boolean {
+    return this.scanned?.values().some((start) => meetsPrefix(name, prefixName(start))) === true;
   }
 }
 
@@ -105,37 +97,91 @@ export class Turns {
 }
 
 /**
- * The sliced runs of one slot. Their pins keep younger units away; this class abandons a run if anything else changes a
- * key that it has used.
+ * The sliced runs of one slot. Their pins keep other writers away; this class abandons a run if anything changes a key
+ * that it has used all the same.
  */
 export class PausedRuns {
-  readonly #runs = new Set<PausedRun>();
+  #runs: readonly PausedRun[] = [];
+  /**
+   * The one of `#runs` that has precedence, if any. Its pins stop units of any age. It waits for nothing but its
+   * slices, so it cannot be part of a deadlock.
+   */
+  #precedent: PausedRun | undefined;
 
   constructor(
     private readonly turns: Turns,
-    private readonly slot: number,
     private readonly pending: Pick<PendingRecords, "onWrite">,
     private readonly layout: KeyLayout,
   ) {}
 
+  get isEmpty(): boolean {
+    return this.#runs.length === 0;
+  }
+
+  /** Whether a run has precedence. */
+  get hasPrecedent(): boolean {
+    return this.#precedent !== undefined;
+  }
+
+  /** Whether the unit of this priority is in a run with precedence. */
+  isPrecedent(priority: number): boolean {
+    return this.#precedent?.priority === priority;
+  }
+
+  hasOlder(priority: number): boolean {
+    return this.#runs.some((run) => run.priority < priority);
+  }
+
   /** Registers a new sliced run, and requests its first turn. The run must be ended with {@link end}. */
-  begin(wake: () => void): PausedRun {
-    const run = new PausedRun(wake, this.layout);
-    this.#runs.add(run);
-    this.pending.onWrite ??= (space, key) => this.changed(rowName(space, key), this.slot);
+  begin(wake: () => void, priority: number, hasPrecedence: boolean): PausedRun {
+    assert(!hasPrecedence || !this.hasPrecedent, "one run of a slot has precedence at a time");
+    const run = new PausedRun(wake, priority, this.layout);
+    this.#runs = [...this.#runs, run];
+    if (hasPrecedence) this.#precedent = run;
+    this.pending.onWrite ??= (space, key) => this.#written(space, key);
     this.turns.request(run);
     return run;
   }
 
+  /** Ends the run's precedence, if it has it, and lets the next MULTI begin. */
+  endPrecedence(run: PausedRun): void {
+    if (this.#precedent !== run) return;
+    this.#precedent = undefined;
+    run.wake();
+  }
+
   end(run: PausedRun): void {
-    this.#runs.delete(run);
+    this.endPrecedence(run);
+    this.#runs = this.#runs.filter((other) => other !== run);
     this.turns.end(run);
-    if (this.#runs.size === 0) this.pending.onWrite = undefined;
+    if (this.isEmpty) this.pending.onWrite = undefined;
+  }
+
+  /** Whether a run that comes before the unit of this priority has used a key that the name covers in this slot. */
+  defend(name: GrantScope, slot: number, priority: number): boolean {
+    for (const run of this.#runs) {
+      if (this.#outranks(run, priority) && run.keys.meets(name, slot)) return true;
+    }
+    return false;
+  }
+
+  /** Like {@link defend}, for a key whose name need not be built. */
+  defendKey(space: number, key: PackedKey, priority: number): boolean {
+    for (const run of this.#runs) if (this.#outranks(run, priority) && run.keys.has(space, key)) return true;
+    return false;
+  }
+
+  #outranks(run: PausedRun, priority: number): boolean {
+    return run.priority < priority || (run === this.#precedent && run.priority !== priority);
+  }
+
+  #written(space: number, key: string): void {
+    for (const run of this.#runs) run.isAbandoned ||= run.usesRow(space, key);
   }
 
   /** Whether any sliced run has used the key. `slot` is the key's own slot. */
   use(key: RowName, slot: number): boolean {
-    return this.#runs.size > 0 && this.#runs.values().some((run) => run.uses(key, slot));
+    return !this.isEmpty && this.#runs.some((run) => run.uses(key, slot));
   }
 
   /**

@@ -4,6 +4,7 @@ import type { Redis } from "../../../core/workload/redis.ts";
 import { KvError, messageOf } from "../../../core/platform/errors.ts";
 import type { WorkloadClient } from "../client.ts";
 import { SimSockets } from "../world/sockets.ts";
+import { withLongMultis } from "./long_multis.ts";
 import { CLOSED, RedisClient } from "./redis_client.ts";
 import type { Surroundings } from "./surroundings.ts";
 
@@ -82,7 +83,9 @@ export class Calls {
       return reply;
     };
     try {
-      const result = await use({ send, corked: (start) => redis.corked(start) }, () => redis.close());
+      const share = this.around.plan.transactions?.longMultiShare ?? 0;
+      const padded = share > 0 ? withLongMultis(send, share, random) : send;
+      const result = await use({ send: padded, corked: (start) => redis.corked(start) }, () => redis.close());
       if (!hangsUp) idle.push(redis);
       return result;
     } catch (error) {
