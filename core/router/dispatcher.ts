@@ -150,15 +150,18 @@ export class Dispatcher implements BatchesListener {
     }
     const upstream = this.upstreams.ownerOf(slot);
     const known = this.#open[slot];
-    if (upstream?.direct === undefined || this.holds.delayOf(lane, unit, arrival.nowMs) > 0) return false;
-    if (known?.open?.hasRoom && known.hasSpaceFor(unit)) {
-      if (!isFirst && known.entries.at(-1)!.unit !== lane.units.at(-2)) return false;
+    // A connection that has begun in the open batch goes on, even if the node has worked enough for this turn.
+    const mayRun = isFirst
+      ? upstream?.direct !== undefined
+      : known !== undefined && known.entries.at(-1)!.unit === lane.units.at(-2);
+    if (!mayRun || this.holds.delayOf(lane, unit, arrival.nowMs) > 0) return false;
+    if (known?.open?.hasRoomFor(lane.id) && known.hasSpaceFor(unit)) {
       this.#enter(known, lane, unit);
       known.open.add(unit.attempt(lane.id), arrival);
       return true;
     }
     const writer = isFirst ? this.#writers.take(slot, "short", true) : undefined;
-    if (writer === undefined) return false;
+    if (upstream === undefined || writer === undefined) return false;
     const batch = this.#open[slot] = new Batch(upstream, slot, "short", writer, this);
     this.#opened.push(batch);
     this.#flushAfterTurn();

@@ -31,8 +31,8 @@ export class OpenSlotBatch implements OpenBatch<RunnableUnit> {
     this.#proceed(this.#run);
   }
 
-  get hasRoom(): boolean {
-    return this.#validRun()?.hasFuel === true;
+  hasRoomFor(connection: number): boolean {
+    return this.#validRun()?.hasFuelFor(connection) === true;
   }
 
   add(unit: RunnableUnit): void {

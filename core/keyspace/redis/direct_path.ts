@@ -16,10 +16,10 @@ export interface ArrivalTime {
  */
 export interface OpenBatch<Unit> {
   /**
-   * Whether the batch takes more units. It is false once the batch has done enough work, or is closed, which its slot
-   * may do at any time.
+   * Whether the batch takes another unit of this connection. It is false once the batch has done enough work, or is
+   * closed, which its slot may do at any time. The connection of its last unit may go on for longer than others.
    */
-  readonly hasRoom: boolean;
+  hasRoomFor(connection: number): boolean;
   add(unit: Unit, moment: ArrivalTime): void;
   /** Closes the batch, and logs its record. This must be called by the end of the turn; a second call does nothing. */
   close(): void;

@@ -475,8 +475,8 @@ class OpenRedisBatch implements OpenBatch<RedisUnit> {
     readonly add: OpenBatch<RedisUnit>["add"],
   ) {}
 
-  get hasRoom(): boolean {
-    return this.batch.hasRoom;
+  hasRoomFor(connection: number): boolean {
+    return this.batch.hasRoomFor(connection);
   }
 
   close(): void {

@@ -14,7 +14,7 @@ import { checkChannel } from "./key_checks.ts";
 import { isLargeWork } from "../staged/thresholds.ts";
 import type { GrantScope } from "../delegation/names.ts";
 import { SHORT_KEYS_MAX } from "../peeks/peeker.ts";
-import { BATCH_FUEL, RunFuel, TOO_LONG } from "./run_fuel.ts";
+import { BATCH_FUEL, PIPELINE_FUEL, RunFuel, TOO_LONG } from "./run_fuel.ts";
 import { growsFullIndex, limitsOf, RunMemory, SMALL_REPLY_BYTES } from "./run_memory.ts";
 import { RunMessages } from "./run_messages.ts";
 import { MANY_NAMES, RunMisses } from "./run_misses.ts";
@@ -126,9 +126,11 @@ export class Run implements RunHooks {
     return this.#context.nowMs;
   }
 
-  /** Whether the run has fuel and room left for a further unit. */
-  get hasFuel(): boolean {
-    return this.#fuel.spent <= BATCH_FUEL && !this.#isFull;
+  /** Whether the run has fuel and room left for a further unit of this connection. */
+  hasFuelFor(connection: number): boolean {
+    const { spent } = this.#fuel;
+    const hasFuel = spent <= BATCH_FUEL || (spent <= PIPELINE_FUEL && connection === this.#unit!.connection);
+    return hasFuel && !this.#isFull;
   }
 
   get age(): number {
@@ -165,7 +167,8 @@ export class Run implements RunHooks {
     for (let i = this.results.length; i < this.batch.units.length; i++) {
       const unit = this.batch.units[i]!;
       if (this.#heldBack?.has(unit.connection)) this.#addResult(unit, {});
-      else this.#addResult(unit, this.hasFuel ? finished(this.#attempt(unit, i)) : this.#crowdedOut());
+      else if (this.hasFuelFor(unit.connection)) this.#addResult(unit, finished(this.#attempt(unit, i)));
+      else this.#addResult(unit, this.#crowdedOut());
     }
   }
 

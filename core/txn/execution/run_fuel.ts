@@ -24,10 +24,15 @@ const SHORT_FUEL_MAX = 20_000;
 const SLICE_FUEL = 5000;
 export const FUEL_PER_STEP = 0.125;
 /**
- * The fuel after which a run starts no further units of its batch, so that other clients get their turn. The rest are
- * reported as not done.
+ * The fuel after which a run begins with no further connection of its batch, so that other clients get their turn. The
+ * remaining units are reported as not done.
  */
 export const BATCH_FUEL = 10_000;
+/**
+ * The fuel up to which a connection that has begun in a batch goes on. Redis runs a short pipeline in one piece, and
+ * applications lean on that, as with a scratch key that they fill, read and delete without MULTI.
+ */
+export const PIPELINE_FUEL = 50_000;
 
 /**
  * The exception that ends a unit which must run in slices. One instance is shared, since it is thrown often and never

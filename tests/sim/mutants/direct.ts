@@ -93,8 +93,8 @@ export const DIRECT_MUTANTS: readonly Mutant[] = mutantsOf("core", {
   [
     "direct: a write overtakes its connection",
     "router/dispatcher.ts",
-    "!isFirst && known.entries",
-    "false && known.entries",
+    " && known.entries.at(-1)!.unit === lane.units.at(-2)",
+    "",
     "a pipeline runs out of order",
   ],
   [

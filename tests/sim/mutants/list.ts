@@ -34,6 +34,7 @@ import { MEMORY_MUTANTS } from "./memory.ts";
 import type { Mutant } from "./mutant.ts";
 import { ROW_MUTANTS } from "./rows.ts";
 import { PARTITION_MUTANTS } from "./partitions.ts";
+import { PRECEDENCE_MUTANTS } from "./precedence.ts";
 import { PARAMETER_MUTANTS } from "./parameters.ts";
 import { PEEK_MUTANTS } from "./peeks.ts";
 import { ROUTER_MUTANTS } from "./router.ts";
@@ -130,4 +131,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...REDIS_ORDER_MUTANTS,
   ...CLUSTER_MUTANTS,
   ...PARTITION_MUTANTS,
+  ...PRECEDENCE_MUTANTS,
 ];
