@@ -3,6 +3,7 @@
 import type { RE2JS } from "re2js";
 import { bytesFromBinary } from "../../platform/bytes.ts";
 import { LazyLibrary } from "../library.ts";
+import { unicodeClassesFuel, withUnicodeClasses } from "./unicode_classes.ts";
 import type { Surroundings } from "./surroundings.ts";
 
 export const RE2 = new LazyLibrary("regular expression", () => import("re2js"));
@@ -18,13 +19,6 @@ const STEPS_PER_FUEL = 12;
 /** The most compiled patterns that are cached. The cache is bounded because patterns may come from the document. */
 const KEPT_MAX = 16;
 
-/** The Unicode ranges of `\d`, `\s` and `\w`. In Redis these classes cover all of Unicode, and in RE2 only ASCII. */
-const UNICODE_CLASSES: Readonly<Record<string, string>> = {
-  d: "\\p{Nd}",
-  s: "\\t-\\r\\x85\\p{Z}",
-  w: "\\p{L}\\p{M}\\p{Nd}\\p{Nl}\\p{Pc}",
-};
-
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** The compiled patterns of one path. */
@@ -36,49 +30,34 @@ export class Patterns {
 
   /** Whether the pattern matches anywhere in the text. Both are binary strings of UTF-8. A malformed pattern matches nothing. */
   isFound(pattern: string, text: string): boolean {
-    const isAscii = !/[\x80-\xff]/.test(text);
-    const compiled = this.#get(isAscii ? pattern : withUnicodeClasses(pattern));
+    const isAscii = !/[\v\x80-\xff]/.test(text);
+    const compiled = this.#get(pattern, isAscii ? "ascii" : "unicode");
     if (compiled === null) return false;
     this.context.spend(1 + text.length * compiled.programSize() / STEPS_PER_FUEL);
     return compiled.test(isAscii ? text : decoded(text));
   }
 
-  #get(pattern: string): RE2JS | null {
+  /** @param classes what `\w` and its kin must cover. RE2's own do for ASCII text without a vertical tab */
+  #get(pattern: string, classes: "ascii" | "unicode"): RE2JS | null {
     const kept = this.#compiled ??= new Map();
-    if (kept.has(pattern)) return kept.get(pattern)!;
+    const name = `${classes} ${pattern}`;
+    if (kept.has(name)) return kept.get(name)!;
     const { RE2JS, RE2JSException } = RE2.get(this.context);
-    this.context.spend(compilingFuel(pattern));
+    this.context.spend(compilingFuel(pattern) + (classes === "ascii" ? 0 : unicodeClassesFuel(pattern)));
     let compiled: RE2JS | null = null;
     try {
-      compiled = RE2JS.compile(decoded(pattern));
+      compiled = RE2JS.compile(classes === "ascii" ? decoded(pattern) : withUnicodeClasses(decoded(pattern)));
     } catch (error) {
       if (!(error instanceof RE2JSException)) throw error;
     }
     if (kept.size === KEPT_MAX) kept.clear();
-    kept.set(pattern, compiled);
+    kept.set(name, compiled);
     return compiled;
   }
 }
 
 function decoded(bytes: string): string {
   return decoder.decode(bytesFromBinary(bytes));
-}
-
-/**
- * Rewrites `\d`, `\s` and `\w` in a regular expression so that they cover all of Unicode, as in Redis. Outside brackets
- * it also rewrites `\D`, `\S` and `\W`.
- */
-function withUnicodeClasses(pattern: string): string {
-  let isInBrackets = false;
-  return pattern.replaceAll(/\\.|\[:\^?[a-z]{1,8}:\]|\[\^?\]?|\]/gs, (token) => {
-    const isEscape = token.startsWith("\\");
-    if (!isEscape && !token.startsWith("[:")) isInBrackets = token !== "]";
-    const members = isEscape ? UNICODE_CLASSES[token[1]!.toLowerCase()] : undefined;
-    if (members === undefined) return token;
-    const isOpposite = token !== token.toLowerCase();
-    if (isInBrackets) return isOpposite ? token : members;
-    return `[${isOpposite ? "^" : ""}${members}]`;
-  });
 }
 
 /** A bound on the work of compiling, which cannot pause, and so must be paid for ahead. */

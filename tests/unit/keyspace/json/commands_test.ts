@@ -186,6 +186,26 @@ Deno.test("no write makes a JSON document deeper than Redis can parse, and no pa
   }
 });
 
+Deno.test("the opposite classes of a regular expression know Unicode within brackets too", () => {
+  const kv = new MemoryKeyspace();
+  const texts = ["é", "٣", "\u2003", "\v", "€", "_", "\u200c", "Ⓐ", "😀"];
+  kv.call("json.set", "k", "$", binaryFromText(JSON.stringify(texts)));
+  const cases = {
+    "[\\W]": "\u2003\v€😀",
+    "\\W": "\u2003\v€😀",
+    "[_\\W]": "\u2003\v€_😀",
+    "(?i)[^\\W\\d_]": "é\u200cⒶ",
+    "[^\\D]": "٣",
+    "[^\\S]": "\u2003\v",
+    "[\\w\\W]": texts.join(""),
+    "\\Q[\\E|\\d": "٣",
+  };
+  for (const [pattern, expected] of Object.entries(cases)) {
+    const found = kv.call("json.get", "k", `$[?(@ =~ ${JSON.stringify(pattern)})]`) as string;
+    assertEquals(JSON.parse(Buffer.from(found, "latin1").toString()).join(""), expected, pattern);
+  }
+});
+
 Deno.test("a regular expression in a JSON path takes linear time, and knows Unicode", () => {
   const kv = new MemoryKeyspace();
   const matching = (pattern: string) => kv.call("json.strlen", "k", `$[?(@ =~ ${JSON.stringify(pattern)})]`);
