@@ -2,7 +2,7 @@
 
 import type { LoadOptions } from "../bulk/options.ts";
 import type { Destination } from "../../core/bulk/destination.ts";
-import { creatingCalls, presentIndexes, supportedIndexes } from "../../core/bulk/indexes.ts";
+import { creatingCalls, presentIndexes, supportedIndexes, withoutHints } from "../../core/bulk/indexes.ts";
 import type { StoredIndex } from "../../core/keyspace/redis/search/catalog.ts";
 import { excerpt } from "../../core/platform/text.ts";
 import { ReplyError } from "../../core/router/calls.ts";
@@ -34,7 +34,7 @@ export async function loadIndexes(
     const former = present.find(({ name }) => name === index.name);
     if (former !== undefined && !replaces) {
       const lacksAlias = index.aliases.some((alias) => !former.aliases.includes(alias));
-      if (former.id !== index.id || lacksAlias) {
+      if (withoutHints(former).id !== withoutHints(index).id || lacksAlias) {
         warn(`${title} differs from the source, and stays without --replace`);
       }
       continue;

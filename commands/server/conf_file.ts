@@ -81,7 +81,9 @@ function parameterEdits(directives: readonly Directive[], values: Partial<Conf>)
   return REWRITTEN.flatMap((name) => {
     const kind = parameterOf(name).value;
     const value = values[name] ?? kind.default;
-    if (kind.text(value) === kind.text(inFile[name] ?? kind.default)) return [];
+    // This one has an effect even at its default, where it overrides the dialect of GLIDE's connections.
+    const isMissing = name === "search-default-dialect" && name in values && !(name in inFile);
+    if (!isMissing && kind.text(value) === kind.text(inFile[name] ?? kind.default)) return [];
     const old = byName.get(name) ?? [];
     const isIncluded = old.some(({ line }) => line === undefined);
     // Redis has no line that stands for following nothing.

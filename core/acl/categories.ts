@@ -55,6 +55,17 @@ const EXCEPTIONS = byCommand({
   "scripting write": "function|load function|delete function|flush function|restore",
 });
 
+/**
+ * The categories that commands of search have in Redis, where these are fewer than in kv. A command is allowed if the rules
+ * allow it by either set. So rules from Redis give no less than there, and those of earlier releases no less than then.
+ */
+export const CATEGORIES_IN_REDIS = byCommand({
+  "search": "ft.create ft.alter ft.aliasadd ft.aliasupdate ft.aliasdel ft.info",
+  "search read": "ft.search ft.aggregate ft.cursor",
+  "search admin": "ft.config|get",
+  "search admin slow": "ft._list",
+});
+
 export function words(text: string): string[] {
   return text.match(/\S+/g) ?? [];
 }

@@ -1,6 +1,6 @@
 /** Decides whether a user may make a call. Front ends, nodes and scripts all ask here. */
 
-import { categoriesOf, type Categorized } from "./categories.ts";
+import { CATEGORIES_IN_REDIS, categoriesOf, type Categorized } from "./categories.ts";
 import { Grants, type Span } from "./grants.ts";
 import { channelNeeds, type ChannelUse, keyNeeds, Right } from "./needs.ts";
 import { Acl, type Selector } from "./rules.ts";
@@ -89,9 +89,14 @@ export class Scope {
   }
 
   #decide(command: Categorized, first: string, isSubcommand: boolean): boolean {
-    const categories = ["all", ...categoriesOf(command, isSubcommand ? first : "")].map((name) => `@${name}`);
-    const names = [command.name, `${command.name}|${first}`, ...categories];
-    return this.selector.commands.findLast((rule) => names.includes(rule.slice(1)))![0] === "+";
+    const title = `${command.name}|${first}`;
+    const isAllowedBy = (categories: readonly string[]) => {
+      const names = [command.name, title, "@all", ...categories.map((name) => `@${name}`)];
+      return this.selector.commands.findLast((rule) => names.includes(rule.slice(1)))![0] === "+";
+    };
+    if (isAllowedBy(categoriesOf(command, isSubcommand ? first : ""))) return true;
+    const inRedis = CATEGORIES_IN_REDIS.get(title) ?? CATEGORIES_IN_REDIS.get(command.name);
+    return inRedis !== undefined && isAllowedBy(inRedis);
   }
 
   mayUseKey(need: number, key: string): boolean {

@@ -45,6 +45,12 @@ export function madePermanent(index: CatalogEntry): CatalogEntry {
   return new CatalogEntry(createWords({ ...index.definition, temporarySeconds: undefined }), index.aliases);
 }
 
+/** Returns the index without the options that change nothing. Not every source keeps them, and Redis adds some itself. */
+export function withoutHints(index: CatalogEntry): CatalogEntry {
+  if (index.problem !== undefined || index.definition.hints.length === 0) return index;
+  return new CatalogEntry(createWords({ ...index.definition, hints: [] }), index.aliases);
+}
+
 /** The calls that create the index and its aliases. A definition that kv cannot read goes as it is, for the target to judge. */
 export function creatingCalls({ words, aliases }: StoredIndex): Args[] {
   const entry = new CatalogEntry(words);

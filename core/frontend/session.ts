@@ -552,7 +552,8 @@ export class ClientSession implements CommandContext {
     const followsValkey = compatibility === "auto"
       ? this.protocol === 3 && this.library["lib-name"].startsWith("Glide")
       : compatibility === "valkey";
-    return dialect === 1 && !followsValkey ? undefined : { dialect, followsValkey };
+    if (dialect === 1 && !followsValkey) return undefined;
+    return { dialect, followsValkey, isDialectSet: parameters.given["search-default-dialect"] !== undefined };
   }
 
   /** A unit of these calls, with the session's settings. */

@@ -1,7 +1,8 @@
-/** The search indexes that nodes are building, or cannot keep. */
+/** The search indexes that nodes are building or cannot keep, and the documents that these leave out. */
 
 import { type ClusterView, slotsName } from "./cluster_view.ts";
 import { degraded, type Finding } from "./finding.ts";
+import { countOf } from "../platform/quantities.ts";
 import { membersOf, type NodeRef, sameRef } from "../ring/ring.ts";
 
 function titleOf(name: string): string {
@@ -33,6 +34,17 @@ export function buildNotes(view: ClusterView): string[] {
     const what = building.length === 1 ? titleOf(building[0]!.name) : `${building.length} search indexes`;
     const share = building.reduce((sum, each) => sum + each.share, 0) / building.length;
     return `The build of ${what} at ${view.nameOf(ref)} is ${Math.floor(100 * share)} % done.`;
+  });
+}
+
+/** A note for each index that leaves out documents. That is no problem of the cluster, but of what was written to it. */
+export function leftOutNotes(view: ClusterView): string[] {
+  const all = membersOf(view.ring).flatMap(({ ref }) => view.replyOf(ref)?.indexes?.leftOut ?? []);
+  return Array.from(Map.groupBy(all, ({ name }) => name), ([name, parts]) => {
+    const documents = countOf(parts.reduce((sum, part) => sum + part.documents, 0), "document");
+    const what = `Searches miss ${documents} that ${titleOf(name)} leaves out.`;
+    if (name === "") return `${what} An admin can see why.`;
+    return `${what} ${parts[0]!.cause}. FT.INFO names the last key that has failed.`;
   });
 }
 

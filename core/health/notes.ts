@@ -1,7 +1,7 @@
 /** What an operator should know about a cluster, although nothing is wrong. */
 
 import { archiveNotes } from "./archive.ts";
-import { buildNotes } from "./indexes.ts";
+import { buildNotes, leftOutNotes } from "./indexes.ts";
 import { overbookedHosts } from "./memory.ts";
 import { indispensable, indispensableZones } from "./survival.ts";
 import type { ClusterView } from "./cluster_view.ts";
@@ -16,6 +16,7 @@ export function notesOn(view: ClusterView, isAvailable: boolean): string[] {
     ...overbookedHosts(view),
     ...drains(view),
     ...buildNotes(view),
+    ...leftOutNotes(view),
     ...following(view),
     ...mixedClusterMode(view, "cluster", "cluster-enabled", "clients of Redis Cluster may fail"),
     ...mixedClusterMode(view, "shards", "--shard-port", "clients of Redis Cluster take a detour"),

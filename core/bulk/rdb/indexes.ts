@@ -27,6 +27,8 @@ const INDEX_FLAGS = {
   fields: 0x2,
   stopWords: 0x8,
   frequencies: 0x10,
+  byteOffsets: 0x40,
+  wideSchema: 0x80,
   synonyms: 0x100,
   temporary: 0x200,
 };
@@ -155,6 +157,8 @@ function readIndex(values: Values, version: number): StoredIndex {
     words.push("synonyms");
   }
   if (!(flags & INDEX_FLAGS.offsets)) words.push("NOOFFSETS");
+  else if (!(flags & INDEX_FLAGS.byteOffsets)) words.push("NOHL");
+  if (flags & INDEX_FLAGS.wideSchema) words.push("MAXTEXTFIELDS");
   if (!(flags & INDEX_FLAGS.fields)) words.push("NOFIELDS");
   if (!(flags & INDEX_FLAGS.frequencies)) words.push("NOFREQS");
   const idleMs = values.number();

@@ -98,10 +98,17 @@ async function deleteCursor(session: ClientSession, args: Args): Promise<Reply> 
   return OK;
 }
 
+/** FT.CURSOR GC counts the idle cursors that it has closed. There are none, since each ends by its own timer. */
+async function collectCursors(session: ClientSession, args: Args): Promise<Reply> {
+  await searchesOf(session).cursorsOf(args[2]!);
+  return 0;
+}
+
 export const SEARCH_COMMANDS: readonly SessionCommand[] = [
   withSubcommands({ name: "ft.cursor", arity: -2, flags: ["readonly", "noscript"], group: "search" }, {
     read: { arity: -4, usage: "<index> <cursor> [COUNT <count>]", run: readCursor },
     del: { arity: 4, usage: "<index> <cursor>", run: deleteCursor },
+    gc: { arity: -3, usage: "<index> [<cursor>]", run: collectCursors },
   }),
   { ...QUERY_SPECS.search, run: (session, args) => query(session, args, "search") },
   { ...QUERY_SPECS.aggregate, run: (session, args) => query(session, args, "aggregate") },

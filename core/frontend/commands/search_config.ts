@@ -20,7 +20,7 @@ const FIXED = {
 function get({ server, protocol }: ClientSession, args: Args): Reply {
   const all = { DEFAULT_DIALECT: server.parameters.get("search-default-dialect"), ...FIXED };
   const pairs = Object.entries(all).filter(([name]) => matchesGlob(args[2]!.toUpperCase(), name))
-    .map(([name, value]) => [name, String(value)]);
+    .map(([text, value]): Reply[] => [{ type: "status", text }, String(value)]);
   return protocol === 3 ? map(...pairs.flat()) : pairs;
 }
 

@@ -317,6 +317,7 @@ ft.create 1.0.0 <index> [ON (HASH|JSON)] [PREFIX <count> <prefix> ...] SCHEMA <f
   -- Create a search index over hashes or JSON documents
 ft.cursor 1.1.0 -- Use a cursor of FT.AGGREGATE
 ft.cursor|del 1.1.0 -- Close a cursor
+ft.cursor|gc 1.1.0 -- Close the cursors that have expired
 ft.cursor|read 1.1.0 -- Get the next rows of a cursor
 ft.drop 1.0.0 <index> [KEEPDOCS] -- Drop an index, and by default its documents
 ft.dropindex 2.0.0 <index> [DD] -- Drop an index, and with DD its documents

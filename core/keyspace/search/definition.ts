@@ -24,6 +24,10 @@ const FLAGS = [
 ] as const;
 /** The options of FT.CREATE by which Redis stores less about words, in the order in which FT.INFO lists them. */
 const OPTIONS = ["NOFREQS", "NOFIELDS", "NOOFFSETS"] as const;
+/** The options of FT.CREATE that change nothing, since kv stores nothing for highlighting, and any field may be TEXT. */
+const HINTS = ["NOHL", "MAXTEXTFIELDS"] as const;
+/** Redis gives an index with more TEXT fields than this the option MAXTEXTFIELDS. */
+const NARROW_TEXT_FIELDS = 32;
 
 export type FieldType = typeof FIELD_TYPES[number];
 export type ElementType = typeof ELEMENT_TYPES[number];
@@ -90,6 +94,8 @@ export interface Definition {
   /** Where a document may name its own language: a field of a hash, or a JSON path. */
   readonly languageField: string | undefined;
   readonly options: readonly typeof OPTIONS[number][];
+  /** These are kept only to be reported and exported. Definitions that differ only in them count as equal. */
+  readonly hints: readonly typeof HINTS[number][];
   /** The value of TEMPORARY. It is kept only to be reported, since kv deletes nothing for being idle. */
   readonly temporarySeconds: number | undefined;
   readonly fields: readonly Field[];
@@ -149,6 +155,7 @@ function parseDefinition(words: SchemaWords): Definition {
     language: DEFAULT_LANGUAGE,
     languageField: undefined,
     options: [],
+    hints: [],
     temporarySeconds: undefined,
     fields: [],
   };
@@ -165,7 +172,7 @@ function parseDefinition(words: SchemaWords): Definition {
 }
 
 /** Parses one of the options before SCHEMA, and returns what it changes in the definition. */
-function parseOption(words: Words, { options }: Definition): Partial<Definition> {
+function parseOption(words: Words, { options, hints }: Definition): Partial<Definition> {
   const option = words.next().toUpperCase();
   switch (option) {
     case "ON":
@@ -192,8 +199,7 @@ function parseOption(words: Words, { options }: Definition): Partial<Definition>
       return { options: OPTIONS.filter((each) => each === option || options.includes(each)) };
     case "NOHL":
     case "MAXTEXTFIELDS":
-      // These change nothing: kv stores nothing for highlighting, and any field may be TEXT.
-      return {};
+      return { hints: HINTS.filter((each) => each === option || hints.includes(each)) };
   }
   if (LACKING_OPTIONS.has(option)) unsupported(`the option ${option} of FT.CREATE`);
   refuse(`Unknown argument ${shown(option)}`);
@@ -297,13 +303,22 @@ export function createWords(definition: Definition): string[] {
 
 /** The words for those options of a definition that release 0.7 cannot read. An option at its default has none. */
 export function newerOptionWords(definition: Definition): string[] {
-  const { filter, language, languageField, options, temporarySeconds } = definition;
-  const words: string[] = [...options];
+  const { filter, language, languageField, options, hints, temporarySeconds } = definition;
+  const words: string[] = [...options, ...hints];
   if (filter !== undefined) words.push("FILTER", filter);
   if (language !== DEFAULT_LANGUAGE) words.push("LANGUAGE", language);
   if (languageField !== undefined) words.push("LANGUAGE_FIELD", languageField);
   if (temporarySeconds !== undefined) words.push("TEMPORARY", String(temporarySeconds));
   return words;
+}
+
+/** The options that FT.INFO lists. As in Redis, those that follow from the rest of the definition are among them. */
+export function listedOptionsOf({ options, hints, fields }: Definition): string[] {
+  const isImplied = {
+    NOHL: options.includes("NOOFFSETS"),
+    MAXTEXTFIELDS: fields.filter(({ type }) => type === "TEXT").length > NARROW_TEXT_FIELDS,
+  };
+  return [...options, ...HINTS.filter((hint) => hints.includes(hint) || isImplied[hint])];
 }
 
 /**

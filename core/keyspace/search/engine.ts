@@ -25,7 +25,7 @@ export { type Document, READING_LIMITS } from "./documents.ts";
 export { IndexFilter } from "./filter.ts";
 export { DueKeys } from "./index/due_keys.ts";
 export { estimateBytes, isIndexable, SearchIndex } from "./index/search_index.ts";
-export type { CursorCounts, IndexStatistics } from "./index/statistics.ts";
+export type { CursorCounts, IndexStatistics, LeftOut } from "./index/statistics.ts";
 export type { IndexSnapshot } from "./index/versions.ts";
 export { addsFieldsTo, canRunOn } from "./query/altered.ts";
 export { infoReply } from "./info.ts";

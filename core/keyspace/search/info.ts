@@ -2,7 +2,7 @@
 
 import { doubleReply } from "../redis/numbers.ts";
 import type { Protocol, Reply } from "../redis/reply.ts";
-import type { Definition, Field } from "./definition.ts";
+import { type Definition, type Field, listedOptionsOf } from "./definition.ts";
 import type { IndexStatistics } from "./index/statistics.ts";
 import { DEFAULT_LANGUAGE } from "./language_names.ts";
 import { CURSORS_MAX } from "./limits.ts";
@@ -52,7 +52,7 @@ export function infoReply(
   const indexedShare = parts.reduce((total, part) => total + (part.indexedShare ?? 1), 0) / parts.length;
   return record({
     index_name: status(definition.name),
-    index_options: definition.options.map(status),
+    index_options: listedOptionsOf(definition).map(status),
     index_definition: record({
       key_type: status(definition.on),
       prefixes: definition.prefixes.map(status),

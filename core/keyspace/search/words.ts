@@ -55,8 +55,11 @@ export class Words extends OptionCursor {
     return this.next();
   }
 
+  /** Consumes a whole number. As in Redis, it may be written like `5000.0`, as libraries do that keep it in a float. */
   count(option: string): number {
-    return countOf(this.value(option), option);
+    const text = this.value(option);
+    const value = doubleOf(text) ?? NaN;
+    return Number.isSafeInteger(value) && value >= 0 ? Math.abs(value) : countOf(text, option);
   }
 
   /** Consumes a count and that many words, and returns the words. */

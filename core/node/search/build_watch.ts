@@ -7,7 +7,8 @@ import type { IndexBuilds } from "../../replication/index_builds.ts";
 import type { Ownership } from "../../replication/ownership.ts";
 import { type NodeRef, sameRef } from "../../ring/ring.ts";
 import type { IndexBuild, Indexes } from "./indexes.ts";
-import type { IndexesStatus } from "../../../proto/gen/kv/v1/kv.ts";
+import { leftOutOf } from "./left_out.ts";
+import type { IndexesStatus, LeftOutDocuments } from "../../../proto/gen/kv/v1/kv.ts";
 
 /** Nothing waits any longer for builds that have made no progress in this time. */
 export const STALLED_MS = 15_000;
@@ -94,7 +95,10 @@ export class BuildWatch implements IndexBuilds {
     return slots.filter((slot) => !inSync.has(slot) || builds.has(slot) || awaited.has(slot));
   }
 
-  /** Describes the indexes that cannot serve. Only a caller that may list indexes gets their names and problems. */
+  /**
+   * Describes the indexes that cannot serve, or that leave out documents. Only a caller that may list indexes gets their
+   * names and problems.
+   */
   status(caller: Caller): IndexesStatus | undefined {
     const { inSync, awaited } = this.#survey();
     const mayList = permissionsOf(caller)?.mayRunAny(["ft._list"]) ?? true;
@@ -111,7 +115,18 @@ export class BuildWatch implements IndexBuilds {
       };
     });
     const awaitedSlots = [...awaited].filter((slot) => this.isBuilding(slot));
-    return unready.length + awaitedSlots.length === 0 ? undefined : { unready, awaitedSlots };
+    const leftOut = this.#leftOut().map((each) => mayList ? each : { ...each, name: "", cause: "" });
+    const isQuiet = unready.length + awaitedSlots.length + leftOut.length === 0;
+    return isQuiet ? undefined : { unready, awaitedSlots, leftOut };
+  }
+
+  /** Counts only in the slots that the node owns, so that the figures of all nodes add up. */
+  #leftOut(): LeftOutDocuments[] {
+    const { self, indexes, ownership: { ring } } = this.parts;
+    return indexes.all.flatMap(({ entry, slots }) => {
+      const leftOut = leftOutOf(slots.filter((_, slot) => sameRef(ring?.slots[slot]?.owner, self)));
+      return leftOut === undefined ? [] : { name: excerpt(entry.name), ...leftOut };
+    });
   }
 
   #survey(): Survey {

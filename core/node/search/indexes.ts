@@ -31,6 +31,7 @@ import { isWhole } from "../../txn/slot.ts";
 import { CommittedRows, Meter } from "./committed.ts";
 import { KeptCursors } from "./cursors.ts";
 import { admittedShare, type SampledKey } from "./filter_sample.ts";
+import { LeftOutLog } from "./left_out.ts";
 import { PrefixTable } from "./prefix_table.ts";
 import { CopyBudget } from "./row_snapshot.ts";
 import { NEARLY_FULL_SHARE, type Progress, SlotIndex } from "./slot_index.ts";
@@ -107,6 +108,7 @@ export class Indexes implements IndexPort {
   readonly #rows: readonly CommittedRows[];
   readonly #scans: readonly SlotScan[];
   readonly #largeJobs = new Set<SlotIndex>();
+  readonly #leftOutLog: LeftOutLog;
   #prefixes = new PrefixTable<NodeIndex>();
   /** The definitions that cannot be read, by `CatalogEntry.id`. */
   #invalid = new Map<string, IndexBuild>();
@@ -135,8 +137,9 @@ export class Indexes implements IndexPort {
     this.cursors = new KeptCursors({
       ...parts,
       memory: engine.memory,
-      definitionOf: (name) => this.all.find(({ entry }) => entry.name === name)?.entry.definition,
+      definitionOf: (name) => this.#named(name)?.entry.definition,
     });
+    this.#leftOutLog = new LeftOutLog(parts, (name) => this.#named(name)?.slots ?? []);
     const copies = new CopyBudget(Math.min(COPIES_BYTES_MAX, COPIES_SHARE * engine.memory.bytesMax));
     this.#rows = Array.from(
       { length: msn },
@@ -152,6 +155,10 @@ export class Indexes implements IndexPort {
 
   get all(): readonly NodeIndex[] {
     return [...this.#indexes.values()];
+  }
+
+  #named(name: string): NodeIndex | undefined {
+    return this.all.find(({ entry }) => entry.name === name);
   }
 
   /** Whether eviction must make room for documents that are not indexed yet. */
@@ -452,7 +459,7 @@ export class Indexes implements IndexPort {
     if (index.former?.isBuilding) this.#endFormer(index);
     this.#shedFormer(index);
     if (this.#isWorthRebuilding(index)) this.#reset(index);
-    const { isBuilding, definition } = index;
+    const { isBuilding, definition, leftOut } = index;
     const fuelBefore = this.meter.spent();
     // Writes are refused by now, but those that are not indexed yet could add any amount.
     const mayGrow = memory.share < MEMORY_SHARES.overfull && !index.isFull;
@@ -467,6 +474,9 @@ export class Indexes implements IndexPort {
       if (hasRecovered && this.#failed.delete(index)) this.#wake(index);
       if (progress !== "full") return progress;
     } finally {
+      if ((index.leftOut?.documents ?? 0) > (leftOut?.documents ?? 0)) {
+        this.#leftOutLog.grown(definition.name);
+      }
       if (!index.isBuilding) this.#endFormer(index);
       this.#count(index);
       this.#shedFormer(index);
@@ -564,6 +574,7 @@ export class Indexes implements IndexPort {
     this.cursors.keepOnly(new Set());
     this.#cancel?.();
     this.#cancelRetry?.();
+    this.#leftOutLog.stop();
   }
 }
 

@@ -10,6 +10,7 @@ import {
   DOCUMENT_SHARE,
   DueKeys,
   type IndexSnapshot,
+  type LeftOut,
   SearchIndex,
 } from "../../keyspace/search/engine.ts";
 import { MEMORY_SHARES } from "../../platform/limits.ts";
@@ -180,6 +181,10 @@ export class SlotIndex {
     return this.#index?.tables.arena.isFull ?? false;
   }
 
+  get leftOut(): LeftOut | undefined {
+    return this.#index?.leftOut;
+  }
+
   get hasGarbage(): boolean {
     return this.#sweep !== undefined || this.#index?.hasGarbage === true;
   }
@@ -248,7 +253,7 @@ export class SlotIndex {
     const { key, row } = effect;
     const isStale = this.#changed.has(key) || this.#pass?.keys.has(key) === true;
     if (row?.type !== this.type) {
-      if (!isStale && !this.#index?.has(key)) {
+      if (!isStale && !this.#index?.has(key) && !this.#index?.hasLeftOut(key)) {
         // A failed document has an expiry time too. If that outlived its key, searches would wait for it forever.
         this.#noteExpiry(key, undefined);
         return false;

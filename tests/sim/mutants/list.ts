@@ -68,6 +68,7 @@ import { VERDICT_MUTANTS } from "./verdict.ts";
 import { FOLLOWING_MUTANTS } from "./following.ts";
 import { BULK_MUTANTS } from "./bulk.ts";
 import { BLOOM_MUTANTS } from "./bloom.ts";
+import { SEARCH_AGREEMENT_MUTANTS } from "./search_agreement.ts";
 import { SEARCH_CLIENTS_MUTANTS } from "./search_clients.ts";
 import { SEARCH_ROUNDS_MUTANTS } from "./search_rounds.ts";
 import { SEARCH_WORDS_MUTANTS } from "./search_words.ts";
@@ -99,6 +100,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SEARCH_CLIENTS_MUTANTS,
   ...SEARCH_ROUNDS_MUTANTS,
   ...SEARCH_WORDS_MUTANTS,
+  ...SEARCH_AGREEMENT_MUTANTS,
   ...SEARCH_LOAD_MUTANTS,
   ...DATABASE_MUTANTS,
   ...FLUSH_MUTANTS,

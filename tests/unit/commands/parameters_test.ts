@@ -114,6 +114,16 @@ Deno.test("parameters: each one, under each name, goes through file, GET, SET an
   }
 });
 
+Deno.test("CONFIG REWRITE keeps a dialect that was set to its default", async () => {
+  await using directory = await TempDirectory.make();
+  const path = `${directory.path}/redis.conf`;
+  Deno.writeTextFileSync(path, "");
+  const { config } = await started(path);
+  await config("set", "search-default-dialect", "1");
+  assertEquals(await config("rewrite"), "+OK");
+  assertEquals((await read(path)).given, { "search-default-dialect": 1 });
+});
+
 Deno.test("parameters: rename-command applies line by line, and its errors quote no new name", async () => {
   const renames = async (...pairs: string[]) =>
     renamesOf(

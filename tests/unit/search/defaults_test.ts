@@ -29,13 +29,17 @@ for (const msn of [1, 13]) {
       ].join();
     };
     assertEquals(await counts(), "2,2,2,2");
+    await redis.call("CONFIG SET search-compatibility valkey");
+    assertEquals(await counts(), "1,1,1,2");
+    await redis.call("CONFIG SET search-compatibility auto");
     assertEquals(await redis.call("FT.CONFIG SET default_dialect 2"), "OK");
     assertEquals([await counts(), await counts(" DIALECT 1")], ["1,1,1,1", "2,2,2,2"]);
     assertMatch(await redis.call("FT.CONFIG SET DEFAULT_DIALECT 3"), /between 1 and 2/);
     assertMatch(await redis.call("FT.CONFIG SET MINPREFIX 1"), /^-Invalid option/);
     assertEquals(await redis.call("FT.CONFIG GET DEFAULT_DIALECT"), [["DEFAULT_DIALECT", "2"]]);
+    assertMatch(redis.wire, /\+DEFAULT_DIALECT/);
     await redis.call("CONFIG SET search-default-dialect 1 search-compatibility valkey");
-    assertEquals(await counts(), "1,1,1,2");
+    assertEquals([await counts(), await counts(" DIALECT 2")], ["2,2,2,2", "1,1,1,1"]);
 
     const cases = [["auto", "GlidePy", false], ["auto", "redis-py", true], ["redis", "GlideJS", true], [
       "valkey",

@@ -20,8 +20,8 @@ export function defaultsIn({ searchDefaults, isInScript }: Session): SearchDefau
  */
 export function withDefaults(defaults: SearchDefaults | undefined, kind: string, args: Args): Args {
   if (defaults === undefined || (kind !== "search" && kind !== "aggregate")) return args;
-  const { dialect, followsValkey } = defaults;
-  const options = ["DIALECT", String(followsValkey ? 2 : dialect)];
+  const { dialect, followsValkey, isDialectSet } = defaults;
+  const options = ["DIALECT", String(followsValkey && !isDialectSet ? 2 : dialect)];
   if (followsValkey && kind === "search") options.push(VALKEY_OPTION);
   return args.toSpliced(1, 0, ...options);
 }

@@ -36,7 +36,8 @@ function checkRight(session: Session, args: Args, entry: CatalogEntry): void {
 }
 
 /** Makes the catalog's entry for a definition. Throws if some node of the cluster would misread it. */
-function entryOf({ limits }: Session, definition: Definition, aliases: readonly string[]): CatalogEntry {
+function entryOf({ limits }: Session, given: Definition, aliases: readonly string[]): CatalogEntry {
+  const definition = limits.lacksSearchOptions === true ? { ...given, hints: [] } : given;
   if (limits.lacksOptionLikeFields === true && definingCalls(definition).length > 1) {
     throw notUpgraded("a field that is named like an option");
   }

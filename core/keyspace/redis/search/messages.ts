@@ -104,7 +104,10 @@ interface Statistics {
 interface Matched {
   readonly language: Language;
   readonly words: readonly string[];
+  /** Stems as release 0.8 finds them. Where later releases find others, they send the document's words instead. */
   readonly stems: readonly string[];
+  /** Those of `words` that stand for such stems. */
+  readonly inflected?: readonly string[] | undefined;
 }
 
 /** One slot's result of FT.SEARCH. */

@@ -34,6 +34,12 @@ export function hasNorms({ metric, elementType }: VectorOptions): boolean {
   return metric === "COSINE" && ELEMENT_BYTES[elementType] === 1;
 }
 
+/** An upper bound on the error that rounding causes in the cosine of such a vector with itself. */
+export function cosineErrorOf({ dimensions, elementType }: VectorOptions): number {
+  const ofScaling = ELEMENT_BYTES[elementType] === 2 ? 2 ** -6 : 0;
+  return ofScaling + (dimensions + 32) * 2 ** -23;
+}
+
 const float = new Float32Array(1);
 const floatBits = new Uint32Array(float.buffer);
 const ARRAYS = {

@@ -55,6 +55,21 @@ export function writeHalves(vector: Uint8Array, into: Uint8Array, highAt: number
   }
 }
 
+/** Whether {@link writeHalves} has written this vector at two addresses of `from`. */
+export function equalsHalves(vector: Uint8Array, from: Uint8Array, highAt: number, lowAt: number): boolean {
+  const bits = new Int32Array(vector.buffer);
+  const words = new Int32Array(from.buffer);
+  let high = highAt / 4;
+  let low = lowAt / 4;
+  for (let group = 0; group < bits.length; group += 8) {
+    for (let i = group; i < group + 4; i++) {
+      if (words[high++] !== (bits[i]! & HIGH_BITS | bits[i + 4]! >>> 16)) return false;
+      if (words[low++] !== (bits[i]! & ~HIGH_BITS | bits[i + 4]! << 16)) return false;
+    }
+  }
+  return true;
+}
+
 /** Writes the elements of the vector whose halves lie at two addresses of `from` to the start of `into`. */
 export function readHalves(
   from: Uint8Array,

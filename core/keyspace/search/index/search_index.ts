@@ -13,7 +13,8 @@ import { paddedBytes } from "./elements.ts";
 import { Allowance, BadDocument, contentsOf, type FieldContents, languageIn, readFields } from "./extract.ts";
 import { type Fingerprint, fingerprintOf } from "./fingerprints.ts";
 import { Insertion } from "./insertion.ts";
-import type { IndexStatistics } from "./statistics.ts";
+import { KeySet } from "./key_set.ts";
+import type { IndexStatistics, LeftOut } from "./statistics.ts";
 import { Tables } from "./tables.ts";
 import { type IndexSnapshot, Versions } from "./versions.ts";
 
@@ -54,6 +55,8 @@ export class SearchIndex {
   #versions: Versions;
   /** The rest of a change that has begun. It stays here if its steps are dropped, and the next change finishes it. */
   #change: Steps<void> | undefined;
+  /** The keys whose documents are left out now because they have failed. None of them has a current version. */
+  readonly #leftOut = new KeySet();
   #failures = 0;
   #lastError: string | undefined;
   #lastErrorKey: string | undefined;
@@ -76,7 +79,13 @@ export class SearchIndex {
   }
 
   get bytes(): number {
-    return this.tables.arena.bytes + this.#vectorBytes() + emptyBytes(this.definition);
+    return this.tables.arena.bytes + this.#vectorBytes() + this.#leftOut.bytes + emptyBytes(this.definition);
+  }
+
+  /** The documents that are left out now because they have failed, and the cause of the latest failure. */
+  get leftOut(): LeftOut | undefined {
+    const documents = this.#leftOut.size;
+    return documents === 0 ? undefined : { documents, cause: this.#lastError! };
   }
 
   /** The part of `bytes` that deletes have freed, and that later documents will use. */
@@ -149,6 +158,7 @@ export class SearchIndex {
   *delete(fuel: Fuel, key: string): Steps<void> {
     while (this.#advanceChange() === "unfinished") yield;
     this.#versions.retire(key);
+    this.#leftOut.delete(key);
     if (this.hasGarbage) yield* this.sweep(fuel);
   }
 
@@ -193,6 +203,7 @@ export class SearchIndex {
     tables.fingerprints.set(id, fingerprint);
     this.#versions.retire(key);
     this.#versions.publish(id);
+    this.#leftOut.delete(key);
   }
 
   /** Leaves the key without a document because of this error. Throws it again if the document is not its cause. */
@@ -201,11 +212,17 @@ export class SearchIndex {
     this.#failures++;
     this.#lastError = error.message;
     this.#lastErrorKey = key;
+    this.#leftOut.add(key);
     this.#versions.retire(key);
   }
 
   has(key: string): boolean {
     return this.#versions.find(key) !== 0;
+  }
+
+  /** Whether the key's document is left out because it has failed. */
+  hasLeftOut(key: string): boolean {
+    return this.#leftOut.has(key);
   }
 
   statistics(): IndexStatistics {

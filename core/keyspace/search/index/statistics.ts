@@ -23,3 +23,10 @@ export interface CursorCounts {
   readonly ofIndex: number;
   readonly all: number;
 }
+
+/** The documents that an index leaves out because they have failed. */
+export interface LeftOut {
+  readonly documents: number;
+  /** Why the latest one has failed. It names a field, but no key and no value. */
+  readonly cause: string;
+}

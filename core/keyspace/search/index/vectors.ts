@@ -6,8 +6,16 @@ import type { VectorOptions } from "../definition.ts";
 import { Column } from "./arena.ts";
 import { grown } from "./assembler.ts";
 import { codeBytesOf, Codes, takesCodes } from "./codes/codes.ts";
-import { hasNorms, paddedBytes, readElements, type Vector } from "./elements.ts";
-import { boundDistances, boundedNormOf, hasHalves, readHalves, slackBitsOf, writeHalves } from "./halves.ts";
+import { cosineErrorOf, hasNorms, paddedBytes, readElements, type Vector } from "./elements.ts";
+import {
+  boundDistances,
+  boundedNormOf,
+  equalsHalves,
+  hasHalves,
+  readHalves,
+  slackBitsOf,
+  writeHalves,
+} from "./halves.ts";
 import { type Kernel, kernelIn, kernelName, type Precision, QUERY_AT, SUMS_BYTES } from "./kernels.ts";
 
 /** The most vectors that one call of `Vectors.measure` compares. */
@@ -290,14 +298,28 @@ export class Vectors {
     const isL2 = this.options.metric === "L2";
     const isDouble = this.options.elementType === "FLOAT64";
     const squares = this.#squares;
+    // Rounding must neither move a vector away from itself, nor bring another one nearer than that.
+    const selfDistanceMax = this.options.metric === "COSINE" ? cosineErrorOf(this.options) : -Infinity;
     for (let i = 0; i < count; i++) {
       const sum = squares === undefined
         ? values[i]!
         : values[i]! / (query.norm * Math.sqrt(squares.get(rows[i]!)));
       const distance = isL2 ? sum : 1 - sum;
       if (Number.isNaN(distance)) values[i] = Infinity;
+      else if (distance <= selfDistanceMax && (distance < 0 || this.#equals(rows[i]!, query))) values[i] = 0;
       else values[i] = isDouble ? distance : Math.fround(distance);
     }
+  }
+
+  /** Whether the row has the same elements as the vector. */
+  #equals(row: number, { bytes }: Vector): boolean {
+    const segment = this.#segmentOf(row);
+    const address = this.#addressOf(segment, row);
+    if (this.#slacks !== undefined) {
+      return equalsHalves(bytes, segment.bytes, address, address + segment.capacity * this.#stride);
+    }
+    for (let i = 0; i < bytes.length; i++) if (segment.bytes[address + i] !== bytes[i]) return false;
+    return true;
   }
 
   /**

@@ -16,6 +16,7 @@ import {
   AnyTerm,
   type Corpus,
   everything,
+  firstMatching,
   InRadius,
   inRange,
   intersection,
@@ -53,6 +54,10 @@ export function sumStatistics(parts: readonly TermStatistics[]): TermStatistics 
     for (const term in terms) sum.terms[term] = (sum.terms[term] ?? 0) + terms[term]!;
   }
   return sum;
+}
+
+function isPattern({ form }: Term): boolean {
+  return form !== "word" && form !== "exact";
 }
 
 function common(fields: readonly Field[], others: readonly Field[] | undefined): readonly Field[] {
@@ -152,24 +157,11 @@ export class Binding implements Corpus {
    */
   *#text(term: Term, fields: readonly Field[] | undefined, weight: number): Steps<Matcher> {
     const { words, stems } = this.tables;
-    const { inFields, isVerbatim, definition, language } = this.plan;
+    const { inFields, isVerbatim, language } = this.plan;
     const scope = this.#scopeOf(fields === undefined ? inFields : common(fields, inFields));
-    if (term.form === "suffix" || term.form === "infix") {
-      const declared = suffixFieldsOf(definition);
-      const matcher = new AnyTerm(this, words, scope);
-      yield* this.#expand(matcher, words, term, declared.length > 0 ? this.#scopeOf(declared) : undefined);
-      const found = declared.length > 0
-        ? matcher
-        : union([matcher, yield* this.#anyOf(stems, [term], scope)]);
-      return weighted(found, weight);
-    }
+    if (isPattern(term)) return weighted(yield* this.#pattern(term, scope), weight);
     const literal = yield* this.#anyOf(words, [term], scope);
     const matchers = [weight === 1 ? literal : weighted(literal, weight)];
-    // Redis keeps stems among the words, behind a plus sign. So a fuzzy word finds them too, as does a pattern that
-    // begins with a star.
-    if (term.form === "fuzzy" || (term.form === "wildcard" && term.text.startsWith("*"))) {
-      matchers.push(weighted(yield* this.#anyOf(stems, [term], scope), weight));
-    }
     if (term.form === "word" && !isVerbatim) {
       const stemmed = fields?.filter(({ flags }) => !flags.includes("NOSTEM"));
       const stemScope = stemmed === undefined ? scope : this.#scopeOf(common(stemmed, inFields));
@@ -179,6 +171,26 @@ export class Binding implements Corpus {
       if (stem.text !== term.text) matchers.push(yield* this.#anyOf(words, [stem], stemScope));
     }
     return union(matchers);
+  }
+
+  /**
+   * Returns the matcher for a pattern or a fuzzy word. As in Redis, a document scores by only one of the terms that fit:
+   * the first in alphabetical order, with stems before words.
+   */
+  *#pattern(pattern: Term, scope: Scope): Steps<Matcher> {
+    const { words, stems } = this.tables;
+    const { form, text } = pattern;
+    const endsWords = form === "suffix" || form === "infix";
+    const declared = endsWords ? suffixFieldsOf(this.plan.definition) : [];
+    if (declared.length > 0) return yield* this.#expand(words, pattern, scope, this.#scopeOf(declared));
+    const matchers = [yield* this.#expand(words, pattern, scope)];
+    // Redis keeps stems among the words, behind a plus sign. So a fuzzy word finds them too, as does a pattern that
+    // begins with a star.
+    if (endsWords || form === "fuzzy" || (form === "wildcard" && text.startsWith("*"))) {
+      matchers.unshift(yield* this.#expand(stems, pattern, scope));
+    }
+    if (pattern.matchesEmpty) matchers.push(yield* this.#anyOf(words, [{ form: "exact", text: "" }], scope));
+    return firstMatching(matchers);
   }
 
   /**
@@ -216,25 +228,28 @@ export class Binding implements Corpus {
   }
 
   *#anyOf(postings: Postings, terms: readonly Term[], scope: Scope): Steps<Matcher> {
-    const matcher = new AnyTerm(this, postings, scope);
+    const literals = new AnyTerm(this, postings, scope);
+    const patterns: Matcher[] = [];
     for (const term of terms) {
-      if (term.form === "word" || term.form === "exact") {
+      if (isPattern(term)) patterns.push(yield* this.#expand(postings, term, scope));
+      else {
         const id = postings.terms.find(term.text);
-        if (id !== 0) matcher.add(id, this.#rarityOf(postings, id));
-        if (this.pace.isDueAfter(1)) yield;
-      } else yield* this.#expand(matcher, postings, term);
+        if (id !== 0) literals.add(id, this.#rarityOf(postings, id));
+      }
+      if (this.pace.isDueAfter(1)) yield;
     }
-    return matcher;
+    return patterns.length === 0 ? literals : union([literals, ...patterns]);
   }
 
   /**
-   * Adds the terms that fit a pattern or a fuzzy word. It reads all terms of the postings.
+   * Returns the matcher for the terms that fit a pattern or a fuzzy word. It reads all terms of the postings.
    *
-   * @param declared if it is given, only words that occur in these fields are added
+   * @param declared if it is given, only words that occur in these fields count
    */
-  *#expand(matcher: AnyTerm, postings: Postings, pattern: Term, declared?: Scope): Steps<void> {
+  *#expand(postings: Postings, pattern: Term, scope: Scope, declared?: Scope): Steps<Matcher> {
+    const matcher = new AnyTerm(this, postings, scope, "first");
     const isAffix = pattern.form !== "wildcard" && pattern.form !== "fuzzy";
-    if (isAffix && pattern.text.length < AFFIX_BYTES_MIN) return;
+    if (isAffix && pattern.text.length < AFFIX_BYTES_MIN) return matcher;
     const { texts, end } = postings.terms;
     const fits = this.#testOf(postings, pattern);
     for (let id = 1; id < end; id++) {
@@ -248,6 +263,7 @@ export class Binding implements Corpus {
       const rarity = this.#rarityOf(postings, id);
       if (declared === undefined || (yield* this.#isDeclared(id, declared))) matcher.add(id, rarity);
     }
+    return matcher;
   }
 
   /** Returns the test for the IDs of the terms that fit a pattern or a fuzzy word. */

@@ -169,7 +169,7 @@ function* hitsOf(
       continue;
     }
     const row: Row = new Map();
-    const matched = listing.highlighting && matches.termsOf(document);
+    const matched = listing.highlighting && (yield* matches.termsOf(document));
     if (isWhole) matches.addDistances(document, row);
     if (isWhole && sortValue !== undefined) row.set(sort!.column.name, unpacked(sortValue));
     if (mayDefer && !isLoaded(listing, paging.loading, hit, total)) {

@@ -109,10 +109,12 @@ export class AnyTerm implements Matcher {
   readonly #weights = new Map<number, number>();
   readonly #terms: number[] = [];
 
+  /** @param scored which of a document's terms make its score: all, or only the first in the order of their bytes */
   constructor(
     private readonly corpus: Corpus,
     private readonly postings: Postings,
     private readonly scope: Scope,
+    private readonly scored: "all" | "first" = "all",
   ) {
     const { words, stems } = corpus.tables;
     if (postings === words) this.wants = (word) => this.#weights.has(word >>> 1);
@@ -152,7 +154,7 @@ export class AnyTerm implements Matcher {
   }
 
   /**
-   * Returns the document's score if `isScored`, and shows each term that adds to it to `visit`. Otherwise it returns 1 as
+   * Returns the document's score if `isScored`, and shows each term that it has to `visit`. Otherwise it returns 1 as
    * soon as a term is found, and else 0.
    */
   #sum(document: number, isScored: boolean, visit?: TermVisitor): number {
@@ -161,6 +163,7 @@ export class AnyTerm implements Matcher {
     const count = isSearched ? this.#terms.length : postings.termCountOf(document);
     if (count > 16) this.corpus.fuel.spend(count * TEST_FUEL);
     let sum = 0;
+    let first = 0;
     for (let i = 0; i < count; i++) {
       const term = isSearched ? this.#terms[i]! : postings.termAt(document, i);
       if (!isSearched && !this.#weights.has(term)) continue;
@@ -170,6 +173,11 @@ export class AnyTerm implements Matcher {
       if (fields === SHARED_BIT && scope.isMarked?.(document, postings, term) === false) continue;
       if (!isScored) return 1;
       visit?.(postings, term);
+      if (this.scored === "first") {
+        if (first !== 0 && postings.terms.texts.compare(first, term) < 0) continue;
+        first = term;
+        sum = 0;
+      }
       const frequency = this.corpus.hasFrequencies ? postings.frequencyAt(document, entry) : 1;
       const score = this.#weights.get(term)! *
         bm25(this.corpus, document, frequency);
@@ -257,6 +265,16 @@ export function union(all: readonly Matcher[]): Matcher {
       children.reduce((sum, child) => sum + (child.matches(document) ? child.score(document) : 0), 0),
     report: (document, visit) => reportMatching(children, document, visit),
     wants: wantsOf(children),
+  };
+}
+
+/** Matches what any child matches, and scores a document only by the first child that matches it. */
+export function firstMatching(children: readonly Matcher[]): Matcher {
+  const found = children.filter(({ estimate }) => estimate > 0);
+  if (found.length === 1) return found[0]!;
+  return {
+    ...union(found),
+    score: (document) => found.find((child) => child.matches(document))!.score(document),
   };
 }
 

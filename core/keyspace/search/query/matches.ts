@@ -4,6 +4,7 @@ import { LargeMap } from "../../../platform/large_map.ts";
 import type { Steps } from "../../steps.ts";
 import type { Field } from "../definition.ts";
 import type { Document } from "../documents.ts";
+import { hasChangedStems, stemFuelOf, STEMMED_BYTES_MIN, stemOf } from "../stems.ts";
 import { unpackedNumber, type Value } from "../values.ts";
 import type { Binding } from "./binding.ts";
 import { type Column, readColumns, readWhole, type Row } from "./columns.ts";
@@ -61,7 +62,7 @@ export class Matches {
   }
 
   /** Returns the words and stems by which the document has matched. */
-  termsOf(document: number): MatchedTerms {
+  *termsOf(document: number): Steps<MatchedTerms> {
     const { tables, fuel } = this.binding;
     const words = new Set<string>();
     const stems = new Set<string>();
@@ -71,7 +72,28 @@ export class Matches {
       if (postings === tables.words) words.add(postings.terms.texts.get(term));
       if (postings === tables.stems) stems.add(postings.terms.texts.get(term));
     });
-    return { language: tables.languageOf(document), words: [...words], stems: [...stems] };
+    const language = tables.languageOf(document);
+    if (stems.size === 0 || !hasChangedStems(language)) {
+      return { language, words: [...words], stems: [...stems] };
+    }
+    // The reply may be made by a server with another stemmer, so it gets the words instead of their stems.
+    const inflected = (yield* this.#wordsWith(document, stems)).filter((word) => !words.has(word));
+    return { language, words: [...words, ...inflected], stems: [], inflected };
+  }
+
+  /** Returns the document's words that are indexed under one of these stems. */
+  *#wordsWith(document: number, stems: ReadonlySet<string>): Steps<string[]> {
+    const { tables, pace } = this.binding;
+    const { words } = tables;
+    const language = tables.languageOf(document);
+    const found: string[] = [];
+    for (let entry = 0; entry < words.termCountOf(document); entry++) {
+      const word = words.terms.texts.get(words.termAt(document, entry));
+      const stem = word.length < STEMMED_BYTES_MIN ? word : stemOf(word, language);
+      if (stem !== word && stems.has(stem)) found.push(word);
+      if (pace.isDueAfter(stemFuelOf(language))) yield;
+    }
+    return found;
   }
 
   /** The distance by which KNN has chosen the document, or 0 without KNN. */

@@ -238,7 +238,8 @@ class Parser extends Clauses {
     const text = this.termOf(token);
     if (text.length > FUZZY_BYTES_MAX) refuse(`a fuzzy word has at most ${FUZZY_BYTES_MAX} bytes`);
     for (let i = 0; i < edits; i++) this.expect("%");
-    return { type: "text", term: { form: "fuzzy", text: folded(text), edits } };
+    const matchesEmpty = this.setting.dialect > 1 && text.length <= edits;
+    return { type: "text", term: { form: "fuzzy", text: folded(text), edits, matchesEmpty } };
   }
 
   /** Parses what follows the opening quote in dialect 1, where a stop word may come only behind two other words. */

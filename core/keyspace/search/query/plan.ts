@@ -3,7 +3,7 @@
 import { doubleOf } from "../../redis/numbers.ts";
 import { CommandError } from "../../redis/reply.ts";
 import { type CursorOptions, type Pipeline, PipelineParser } from "../aggregate/pipeline.ts";
-import { type Definition, type Field, fieldNamed, suffixFieldsOf } from "../definition.ts";
+import { type Definition, type Field, fieldNamed, type FieldType, suffixFieldsOf } from "../definition.ts";
 import { type Language, parseLanguage } from "../language_names.ts";
 import { ROWS_MAX } from "../limits.ts";
 import { refuse, shown, unsupported, Words } from "../words.ts";
@@ -226,7 +226,7 @@ function planSearch(definition: Definition, words: Words, options: CommonOptions
   let isDescending = false;
   let highlights: HighlightParser | undefined;
   let followsValkey = false;
-  const filters: Node[] = [];
+  const filters: Filter[] = [];
   while (words.hasMore) {
     const option = words.next().toUpperCase();
     if (option === "LIMIT") Object.assign(output, readLimit(words));
@@ -235,9 +235,10 @@ function planSearch(definition: Definition, words: Words, options: CommonOptions
     else if (option === "NOCONTENT") output.hasContent = false;
     else if (option === "WITHSCORES") output.hasScores = true;
     else if (option === "WITHSORTKEYS") output.hasSortKeys = true;
-    else if (option === "INKEYS") filters.push({ type: "keys", keys: words.list(option) });
+    else if (option === "INKEYS") filters.push(readKeys(words));
     else if (option === "FILTER") filters.push(readFilter(definition, words));
     else if (option === "GEOFILTER") filters.push(readGeoFilter(definition, words));
+    else if (option === "WITHCURSOR") unsupported("the option WITHCURSOR of FT.SEARCH");
     else if (option === "HIGHLIGHT") (highlights ??= new HighlightParser()).read(words);
     else if (option === "INFIELDS") {
       const names = new Set(words.list(option));
@@ -267,28 +268,43 @@ function planSearch(definition: Definition, words: Words, options: CommonOptions
     );
   if (output.hasContent) output.highlighting = highlights?.finish(definition, output.columns);
   let { root } = parsed;
-  if (filters.length > 0) root = { type: "and", children: [root, ...filters], proximity: {} };
+  const clauses = filters.map((filter) => filter(options.dialect));
+  if (clauses.length > 0) root = { type: "and", children: [root, ...clauses], proximity: {} };
   const isScored = output.sort === undefined && output.count > 0;
   return { query: { ...parsed, root }, output, isShown: output.hasScores, isScored };
 }
 
+/** An option that narrows a search. It becomes a clause once all options, and so the dialect, are known. */
+type Filter = (dialect: Dialect) => Node;
+
+/** The filter on a field that is unknown, or of another type. As in a query, it matches nothing in dialect 1. */
+function onWrongField(option: string, type: FieldType, name: string): Filter {
+  return (dialect) =>
+    dialect === 1 ? { type: "none" } : refuse(`${option} needs a ${type} field, which ${shown(name)} is not`);
+}
+
+function readKeys(words: Words): Filter {
+  const keys = words.list("INKEYS");
+  return () => ({ type: "keys", keys });
+}
+
 /** Reads the `field min max` of the option FILTER. */
-function readFilter(definition: Definition, words: Words): Node {
+function readFilter(definition: Definition, words: Words): Filter {
   const name = words.value("FILTER");
   const min = words.value("FILTER");
   const max = words.value("FILTER");
   const boundOf = (text: string) => doubleOf(text.replace(/^\(/, "")) ?? refuse(`Bad range: ${shown(text)}`);
   const range = rangeOf(boundOf(min), boundOf(max), min.startsWith("("), max.startsWith("("));
   const field = fieldNamed(definition, name);
-  if (field?.type !== "NUMERIC") refuse(`FILTER needs a NUMERIC field, which ${shown(name)} is not`);
-  return { type: "numbers", field, range };
+  if (field?.type !== "NUMERIC") return onWrongField("FILTER", "NUMERIC", name);
+  return () => ({ type: "numbers", field, range });
 }
 
 /** Reads the `field longitude latitude radius unit` of the option GEOFILTER. */
-function readGeoFilter(definition: Definition, words: Words): Node {
+function readGeoFilter(definition: Definition, words: Words): Filter {
   const name = words.value("GEOFILTER");
   const area = readCircle(() => words.value("GEOFILTER"));
   const field = fieldNamed(definition, name);
-  if (field?.type !== "GEO") refuse(`GEOFILTER needs a GEO field, which ${shown(name)} is not`);
-  return { type: "geo", field, area };
+  if (field?.type !== "GEO") return onWrongField("GEOFILTER", "GEO", name);
+  return () => ({ type: "geo", field, area });
 }

@@ -15,6 +15,8 @@ export interface Term {
   readonly text: string;
   /** The most characters by which a term may differ from a `fuzzy` word. */
   readonly edits?: number;
+  /** Whether a `fuzzy` word also matches the empty values of fields with INDEXEMPTY. */
+  readonly matchesEmpty?: boolean;
 }
 
 /** A vector with which the documents' vectors are compared. */

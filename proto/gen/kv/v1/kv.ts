@@ -811,7 +811,7 @@ export interface StatusReply {
   launch?:
     | Launch
     | undefined;
-  /** Absent if all search indexes of the node are ready, and in 0.7. */
+  /** Absent if all search indexes of the node are ready and leave out nothing, and in 0.7. */
   indexes?: IndexesStatus | undefined;
 }
 
@@ -963,11 +963,22 @@ export interface ArchiveStatus {
   baseAtMs: number;
 }
 
-/** The search indexes of a node that cannot serve. */
+/** The search indexes of a node that cannot serve, or that leave out documents. */
 export interface IndexesStatus {
   unready: UnreadyIndex[];
   /** The slots whose builds make progress, so that planned work waits for them. */
   awaitedSlots: number[];
+  /** Empty in 0.8. */
+  leftOut: LeftOutDocuments[];
+}
+
+/** The documents that have failed to enter one index, in the slots that the node owns. */
+export interface LeftOutDocuments {
+  /** Empty if the caller may not list indexes, as is the cause. */
+  name: string;
+  documents: number;
+  /** Why one of them has failed. */
+  cause: string;
 }
 
 export interface UnreadyIndex {
@@ -6035,7 +6046,7 @@ export const ArchiveStatus = {
 };
 
 function createBaseIndexesStatus(): IndexesStatus {
-  return { unready: [], awaitedSlots: [] };
+  return { unready: [], awaitedSlots: [], leftOut: [] };
 }
 
 export const IndexesStatus = {
@@ -6048,6 +6059,9 @@ export const IndexesStatus = {
       writer.uint32(v);
     }
     writer.ldelim();
+    for (const v of message.leftOut) {
+      LeftOutDocuments.encode(v!, writer.uint32(26).fork()).ldelim();
+    }
     return writer;
   },
 
@@ -6086,6 +6100,68 @@ export const IndexesStatus = {
           }
 
           break;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          reader.countElement();
+          message.leftOut.push(LeftOutDocuments.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseLeftOutDocuments(): LeftOutDocuments {
+  return { name: "", documents: 0, cause: "" };
+}
+
+export const LeftOutDocuments = {
+  encode(message: LeftOutDocuments, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.documents !== 0) {
+      writer.uint32(16).uint64(message.documents);
+    }
+    if (message.cause !== "") {
+      writer.uint32(26).string(message.cause);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: LeftOutDocuments): LeftOutDocuments {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseLeftOutDocuments();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.name = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.documents = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.cause = reader.string();
+          continue;
       }
       reader.skip(tag);
     }

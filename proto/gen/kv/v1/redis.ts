@@ -285,6 +285,8 @@ export interface SearchDefaults {
   dialect: number;
   /** Outside scripts, searches follow Valkey's module instead of that of Redis. */
   followsValkey: boolean;
+  /** An operator has set the dialect, so it holds also where Valkey's default would. 0.8 neither sends nor reads this. */
+  isDialectSet?: boolean | undefined;
 }
 
 /** All names are in lower case. */
@@ -1985,7 +1987,7 @@ export const RedisUnit = {
 };
 
 function createBaseSearchDefaults(): SearchDefaults {
-  return { dialect: 0, followsValkey: false };
+  return { dialect: 0, followsValkey: false, isDialectSet: undefined };
 }
 
 export const SearchDefaults = {
@@ -1995,6 +1997,9 @@ export const SearchDefaults = {
     }
     if (message.followsValkey !== false) {
       writer.uint32(16).bool(message.followsValkey);
+    }
+    if (message.isDialectSet !== undefined) {
+      writer.uint32(24).bool(message.isDialectSet);
     }
     return writer;
   },
@@ -2019,6 +2024,13 @@ export const SearchDefaults = {
           }
 
           message.followsValkey = reader.bool();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.isDialectSet = reader.bool();
           continue;
       }
       reader.skip(tag);
