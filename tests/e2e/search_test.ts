@@ -11,7 +11,7 @@ const BOOK = "HSET book:1 genre travel year 2004";
 const OPTIONS =
   "FILTER !exists(@draft) LANGUAGE german LANGUAGE_FIELD __language NOFREQS NOFIELDS NOOFFSETS TEMPORARY 1";
 const OPTIONS_IN_INFO =
-  /NOFREQS .NOFIELDS .NOOFFSETS .*filter .!exists.@draft. .*german .*__language .*temporary_seconds :1$/;
+  /NOFREQS .NOFIELDS .NOOFFSETS .NOHL .*filter .!exists.@draft. .*german .*__language .*temporary_seconds :1$/;
 const SEARCH = "FT.SEARCH books @genre:{travel} NOCONTENT";
 const BY_ALIAS = SEARCH.replace("books", "shelf");
 const FOUND = "*2 :1 $6 book:1";
