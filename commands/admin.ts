@@ -8,6 +8,7 @@ import { switchPrimary } from "./admin/primary.ts";
 import { rebalance } from "./admin/rebalance.ts";
 import { recover } from "./admin/recover.ts";
 import { forceOwner, salvage } from "./admin/rescue.ts";
+import { requireTls } from "./admin/require_tls.ts";
 import { rotateSecret } from "./admin/rotate_secret.ts";
 import { unseal } from "./admin/unseal.ts";
 import {
@@ -36,6 +37,7 @@ const ACTIONS: ReadonlyMap<string, Action> = new Map<string, Action>([
   ["can-stop", { words: ["NODE"], flags: [], run: canStop }],
   ["rebalance", { words: [], flags: ["yes", "undo", "no-wait"], run: rebalance }],
   ["rotate-secret", { words: [], flags: [], run: rotateSecret }],
+  ["require-tls", { words: [], flags: [], run: requireTls }],
   ["unseal", { words: [], flags: [], run: unseal }],
   ["force-owner", {
     words: ["SLOTS|label:LABEL", "NODE"],
@@ -96,6 +98,8 @@ Routine:
                  kv plan rebalance shows what will move; --undo reverts it
   rotate-secret  gives the machines of kv server --peers a new secret. Run it after you have revoked
                  a leaked password of a cluster without TLS. Clients continue
+  require-tls    ends the transition to TLS for good, once all servers have --tls-transition: closes
+                 their plain connections, and renews their secrets. Redis clients continue
   unseal         calls off the move of kv export --final, so that the cluster takes writes again
 
 After data loss or corruption; kv status says which command helps:
@@ -120,8 +124,8 @@ After data loss or corruption; kv status says which command helps:
                  With --dir DIR instead of NODE, it opens one machine's stopped directory, or a
                  snapshot of its volume, for a lone server
 
-All but drain, switch-primary, can-stop, rotate-secret and unseal show what they will do, and ask
-first.
+All but drain, switch-primary, can-stop, rotate-secret, require-tls and unseal show what they will
+do, and ask first.
 Exit codes: 1 you did not confirm; 3 nothing was done; 4 started but unfinished (no progress for 30 s,
 or some keys of bring-back failed); 5 no reply, so the outcome is unknown; 6 refused, with the reason.`,
   examples: [

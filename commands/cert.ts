@@ -30,7 +30,8 @@ export const certCommand: Command = {
                  the directory. Keep ca.key safe: it can sign a certificate for any identity
   node [NAME...] creates the directory "node", which all servers can share. Set tls: certs/node in
                  cfg.yaml. Add the servers' host names or IP addresses for clients that verify them,
-                 such as browsers, Prometheus and stock gRPC clients
+                 such as browsers, Prometheus and stock gRPC clients. A name may begin with "*.",
+                 as for the pods of a StatefulSet
   user NAME      creates a directory for a user, who sets KV_TLS=certs/NAME. kv user grants the rights
 
 Run node or user again to renew a certificate. Servers load new files within 5 s, without a restart.
@@ -114,10 +115,12 @@ interface Holder {
  * their subject.
  */
 function nodeHolder(names: readonly string[]): Holder {
-  const isHostName = (name: string) => /^[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$/i.test(name);
+  const isHostName = (name: string) => /^(\*\.(?=.+\.))?[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$/i.test(name);
   const wrong = names.find((name) => !isHostName(name) && (isIP(name) === 0 || name.includes("%")));
   if (wrong !== undefined) {
-    throw new UsageError(`"${excerpt(wrong)}" is neither a host name nor an IP address`);
+    throw new UsageError(
+      `"${excerpt(wrong)}" is neither a host name, a wildcard such as *.db.example.com, nor an IP address`,
+    );
   }
   const all = new Set([SERVER_NAME, "localhost", "127.0.0.1", "::1", ...names]);
   return { subdirectory: "node", commonName: SERVER_NAME, names: [...all] };

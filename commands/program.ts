@@ -38,6 +38,7 @@ export const COMMANDS: ReadonlyMap<string, () => Promise<Command>> = new Map([
   ["watch", async () => (await import("./listing.ts")).watchCommand],
   ["dump", async () => (await import("./dump.ts")).dumpCommand],
   ["status", async () => (await import("./status.ts")).statusCommand],
+  ["config", async () => (await import("./config.ts")).configCommand],
   ["health", async () => (await import("./health.ts")).healthCommand],
   ["explain", async () => (await import("./explain.ts")).explainCommand],
   ["plan", async () => (await import("./plan.ts")).planCommand],
@@ -63,10 +64,13 @@ export const COMMANDS: ReadonlyMap<string, () => Promise<Command>> = new Map([
 /** Opens the client of a command; tests pass a fake. */
 type Connect = (config: Config, addresses: string | undefined, isShortLived?: boolean) => Promise<Client>;
 
-const realClient: Connect = async ({ timeoutMs, pingPeriodMs, logLevel, tls }, addresses, isShortLived) => {
+const realClient: Connect = async (config, addresses, isShortLived) => {
+  const { timeoutMs, pingPeriodMs, logLevel, tls } = config;
   if (!isShortLived || tls !== "off" || passwordOfEnvironment() !== undefined) {
     const { connect } = await import("../core/client/connect.ts");
-    return connect(addresses, { timeoutMs, pingPeriodMs, logLevel, tls });
+    const { transitionOf } = await import("./process/transition.ts");
+    const transition = tls === "off" ? undefined : transitionOf(config);
+    return connect(addresses, { timeoutMs, pingPeriodMs, logLevel, tls, transition });
   }
   const [{ openClient }, { CliTransport }] = await Promise.all([
     import("../core/client/open.ts"),
@@ -192,8 +196,16 @@ async function runCommand(
     return ExitCode.done;
   }
   if (command.choices !== undefined) checkChoice(name, args[0]!, command.choices);
-  const given: Context["typed"] = { tls: session?.config.tls ?? environment("KV_TLS"), ...typed };
-  const overrides = Object.fromEntries(settings.map((flag) => [flag, given[flag]]));
+  const given: Context["typed"] = {
+    tls: session?.config.tls ?? environment("KV_TLS"),
+    "tls-transition": session?.config.tlsTransition ?? (environment("KV_TLS_TRANSITION") || undefined),
+    ...typed,
+  };
+  // `kv up` and `kv redis` have no transition to TLS, although they may share the cfg.yaml of the servers.
+  const overrides = {
+    "tls-transition": "no",
+    ...Object.fromEntries(settings.map((flag) => [flag, given[flag]])),
+  };
   const shared = ["addr", "cfg", ...settings].some((flag) => flag in typed) ? undefined : session;
   const config = session === undefined || "cfg" in typed
     ? await loadConfig(

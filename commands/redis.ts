@@ -58,7 +58,11 @@ the environment variable KV_REDIS_PASSWORD can set a password.`,
     const { flags, config, io } = context;
     const hasTls = config.tls !== "off";
     const isPlain = flags.boolean("plain");
-    const address = redisAddress(flags.required("listen"), flags, hasTls && !isPlain);
+    const address = redisAddress(
+      flags.required("listen"),
+      flags,
+      isPlain ? { ...config, tls: "off" } : config,
+    );
     const servers = clusterAddresses(flags.text("addr"), hasTls);
     const { RedisPort } = await import("./redis/port.ts");
     const { directivesOf } = await import("./redis/flag_directives.ts");

@@ -158,7 +158,9 @@ const COLORS = { healthy: "green", degraded: "yellow", unavailable: "red" } as c
  * cluster.
  */
 function clientFlagsIn(typed: Context["typed"]): string[] {
-  return ["addr", "tls", "cfg"].flatMap((name) => name in typed ? [`--${name}`, String(typed[name])] : []);
+  return ["addr", "tls", "tls-transition", "cfg"].flatMap((name) =>
+    name in typed ? [`--${name}`, String(typed[name])] : []
+  );
 }
 
 function healthText(

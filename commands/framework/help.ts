@@ -27,6 +27,7 @@ Use it
 
 Operate it
   status, health, explain    show the health of the cluster, of one server, or where a key is
+  config                     show the settings of each server
   backup, restore            save everything in a file, and bring it back
   archive, history           find a moment in the continuous archive, or the changes of a key
   import, export, compare    copy keys from and to Redis, etcd or files

@@ -14,6 +14,7 @@ import type { Address } from "../../core/platform/ports.ts";
 import { loginToken, passwordOfEnvironment } from "../../core/platform/password.ts";
 import { RunQueue } from "../../core/platform/run_queue.ts";
 import { stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
+import type { TlsTransition } from "../../core/platform/tls_transition.ts";
 
 export type { Monitored };
 
@@ -31,6 +32,7 @@ interface MonitorOptions {
   readonly cluster: () => readonly Address[];
   /** The `tls` setting. */
   readonly tls: string;
+  readonly transition?: TlsTransition | undefined;
   /**
    * The certificates of the process's only server, shared so that both ports switch to new files together. If they are
    * absent, the monitor loads those of `tls` itself.
@@ -51,13 +53,14 @@ export class Monitor {
 
   private constructor(private readonly options: MonitorOptions) {
     this.#certificates = options.certificates ??
-      certificatesIn(options.tls, { clock: systemClock, log: stderrLog("warn", "http") });
+      certificatesIn(options.tls, { clock: systemClock, log: stderrLog("warn", "http") }, options.transition);
     this.#certificates?.checkServer();
     this.#console = new ConsoleRoutes({
       world: { clock: systemClock, random: systemRandom, log: stderrLog("error", "console") },
       credentials: options.server?.credentials,
       password: options.server?.password ??
         (this.#certificates === undefined ? passwordOfEnvironment() : undefined),
+      plainPassword: options.server?.password ?? passwordOfEnvironment(),
       barrierAt: options.server?.barrierAt,
       cluster: options.cluster,
       archive: options.archive,
@@ -110,7 +113,13 @@ export class Monitor {
           body: "not ready: the server is starting, catching up or stopping, or cannot reach the cluster\n",
         };
     }
-    const token = await this.#admittedAmong(tokensIn(authorization));
+    if (request.isPlain && !this.#certificates?.transition?.isOpen) {
+      return {
+        status: 503,
+        body: "the server does not know yet whether its cluster requires TLS; try again\n",
+      };
+    }
+    const token = await this.#admittedAmong(tokensIn(authorization), request);
     if (token === undefined) {
       const headers = { "www-authenticate": 'Basic realm="kv: any user name, and a token as the password"' };
       const body = this.options.server?.credentials.needsLogin
@@ -123,9 +132,9 @@ export class Monitor {
       { status: 404, body: "not found; the paths are /, /cluster.json, /metrics, /livez and /readyz\n" };
   }
 
-  async #admittedAmong(tokens: readonly string[]): Promise<string | undefined> {
+  async #admittedAmong(tokens: readonly string[], request: HttpRequest): Promise<string | undefined> {
     for (const token of tokens) {
-      if (await this.#admits(token)) return token;
+      if (await this.#admits(token, request)) return token;
     }
   }
 
@@ -133,11 +142,14 @@ export class Monitor {
    * Whether the token grants access. With TLS, the first server that responds decides, and if none does, nobody is
    * admitted.
    */
-  async #admits(token: string): Promise<boolean> {
+  async #admits(token: string, { isPlain }: HttpRequest): Promise<boolean> {
+    const hasTls = this.#certificates !== undefined && !isPlain;
     const credentials = this.options.server?.credentials;
     // Behind a barrier, the servers would ask for a certificate as well.
-    if (credentials?.needsLogin || credentials?.needsVoucher) return credentials.admitsLogin(token);
-    if (this.#certificates === undefined) return true;
+    if (credentials?.needsLogin || (hasTls && credentials?.needsVoucher)) {
+      return credentials.admitsLogin(token);
+    }
+    if (!hasTls) return true;
     for (const source of this.#sources) {
       const isAdmitted = await source.admits(token);
       if (isAdmitted !== undefined) return isAdmitted;

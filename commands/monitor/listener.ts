@@ -13,6 +13,7 @@ import { contained } from "../../core/rpc/containment.ts";
 import { type HandshakeLimits, Handshakes, type TlsPolicy } from "../../core/rpc/handshakes.ts";
 import { isAdmitted, keepAccepting } from "../../core/rpc/listening.ts";
 import { PacedInput } from "../../core/rpc/paced_input.ts";
+import { isEncrypted, PlainSockets } from "../../core/rpc/plain_sockets.ts";
 
 /**
  * How long a connection may take to deliver a request, from its start or from the last reply. After that it is closed.
@@ -79,6 +80,7 @@ export class HttpListener {
   /** The runtime's own listener for connections, which starts HTTP on a socket. */
   readonly #startHttp: (socket: Socket) => void;
   readonly #handshakes: Handshakes | undefined;
+  readonly #plain: PlainSockets;
   /** Every open TCP connection, with the timer that closes it. The key is the client's address. */
   readonly #connections = new Map<string, { readonly socket: Socket; cancelTimeout: Cancel }>();
   #stopWatching: Cancel | undefined;
@@ -95,6 +97,7 @@ export class HttpListener {
     const [startHttp] = this.#server.listeners("connection");
     this.#startHttp = known(startHttp, "the HTTP server's listener for connections").bind(this.#server);
     this.#server.removeAllListeners("connection").on("connection", (socket: Socket) => this.#accept(socket));
+    this.#plain = new PlainSockets(certificates, ({ hasEnded }) => !hasEnded);
     this.#handshakes = certificates &&
       new Handshakes(
         certificates,
@@ -124,6 +127,7 @@ export class HttpListener {
 
   async close(): Promise<void> {
     this.#handshakes?.close();
+    this.#plain.close();
     this.#stopWatching?.();
     const cancel = systemClock.after(
       DRAIN_MS,
@@ -143,7 +147,7 @@ export class HttpListener {
       if (this.#connections.get(key) === connection) this.#connections.delete(key);
     });
     if (this.#handshakes === undefined) this.#enter(socket);
-    else this.#handshakes.add(socket);
+    else this.#handshakes.add(socket, this.#plain.entrance((plain) => this.#enter(plain)));
   }
 
   /** Starts HTTP on a socket, and passes its input to the parser. */
@@ -170,7 +174,8 @@ export class HttpListener {
     const { method = "", socket: { localAddress = "" } } = request;
     const { host, authorization = "", origin = "", "sec-fetch-site": site = "" } = request.headers;
     const url = URL.parse(request.url ?? "", `http://${host ?? "localhost"}`);
-    const sender = { authorization, host: host ?? "", origin, fetchSite: String(site) };
+    const isPlain = this.certificates !== undefined && !isEncrypted(request.socket);
+    const sender = { authorization, host: host ?? "", origin, fetchSite: String(site), isPlain };
     const { status, body, headers } = url === null
       ? { status: 400, body: "the Host header or the path is malformed\n", headers: {} }
       : await this.reply({ method, path: url.pathname, search: url.search, localAddress, ...sender });

@@ -1,8 +1,8 @@
 /** The address at which a server listens, and the check that it is not open to the network by accident. */
 
+import { mayBePlain, type TlsSettings, unprotectedAdvice } from "./transition.ts";
 import type { FlagValues } from "../framework/command.ts";
 import { isLoopback, listenAddress, parseAddress } from "../../core/platform/address.ts";
-import type { Config } from "../../core/platform/config.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import type { Address } from "../../core/platform/ports.ts";
 
@@ -14,26 +14,26 @@ import type { Address } from "../../core/platform/ports.ts";
 export function serverAddress(
   text: string,
   flags: FlagValues,
-  { tls }: Pick<Config, "tls">,
+  config: TlsSettings,
   defaultPort?: number,
 ): Address {
-  const options = { isEncrypted: tls !== "off", ...defaultPort === undefined ? {} : { defaultPort } };
+  const options = { isEncrypted: config.tls !== "off", ...defaultPort === undefined ? {} : { defaultPort } };
   // With --advertise, the listen address may be a wildcard.
   const address = flags.text("advertise") === undefined
     ? listenAddress(text, options)
     : parseAddress(text, options);
-  checkProtected(address, flags, options.isEncrypted);
+  checkProtected(address, flags, config);
   return address;
 }
 
 /**
  * Throws KvError `refused` if the port would be reachable from the network without TLS, unless --insecure allows that.
  */
-export function checkProtected(address: Address, flags: FlagValues, isEncrypted: boolean): void {
-  if (isEncrypted || flags.boolean("insecure") || isLoopback(address)) return;
+export function checkProtected(address: Address, flags: FlagValues, config: TlsSettings): void {
+  if (!mayBePlain(config) || flags.boolean("insecure") || isLoopback(address)) return;
   throw new KvError(
     "refused",
     `${address} is reachable from the network, and without TLS any client may do everything. ` +
-      "Create certificates with kv cert and pass their directory to --tls, or accept that with --insecure",
+      unprotectedAdvice(config),
   );
 }

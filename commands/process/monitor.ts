@@ -8,6 +8,7 @@ import { parseAddress } from "../../core/platform/address.ts";
 import type { Certificates } from "../../core/platform/certificates.ts";
 import type { Address } from "../../core/platform/ports.ts";
 import { checkProtected } from "./address.ts";
+import { transitionOf } from "./transition.ts";
 
 const HTTP_PORT = 9780;
 
@@ -24,8 +25,18 @@ export async function openMonitor(
   const isEncrypted = config.tls !== "off";
   // No other server is told this address, so it may be a wildcard.
   const address = parseAddress(text, { defaultPort: HTTP_PORT, isEncrypted });
-  checkProtected(address, flags, isEncrypted || server?.password !== undefined);
+  if (server?.password === undefined) checkProtected(address, flags, config);
   const { Monitor } = await import("../monitor/http.ts");
   const archive = () => archiveOf(config);
-  return await Monitor.open({ address, servers, cluster, tls: config.tls, certificates, server, archive });
+  const transition = transitionOf(config);
+  return await Monitor.open({
+    address,
+    servers,
+    cluster,
+    tls: config.tls,
+    transition,
+    certificates,
+    server,
+    archive,
+  });
 }

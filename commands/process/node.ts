@@ -68,7 +68,7 @@ async function redisPortOf({ flags, config, typed }: Context): Promise<RedisPort
   const directives = (await import("../redis/flag_directives.ts")).directivesOf(flags);
   const sentinelPort = flags.integer(sentinelPortFlag.name);
   const shardPort = flags.integer(shardPortFlag.name);
-  const address = redisAddress(text, flags, config.tls !== "off");
+  const address = redisAddress(text, flags, config);
   return new (await import("../redis/port.ts")).RedisPort({
     address,
     config,

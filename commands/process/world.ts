@@ -1,7 +1,9 @@
 /** The real ports of a server process, and its connection to ZooKeeper. */
 
+import { type TlsSettings, transitionOf } from "./transition.ts";
 import type { Credentials } from "../../core/cluster/credentials.ts";
 import type { Coordinator } from "../../core/coordination/coordinator.ts";
+import type { ZooKeeperOptions } from "../../core/coordination/zookeeper.ts";
 import type { Certificates } from "../../core/platform/certificates.ts";
 import type { Config } from "../../core/platform/config.ts";
 import type { World } from "../../core/platform/ports.ts";
@@ -15,7 +17,7 @@ export interface ServerWorld extends World {
 
 /** Creates a server's real clock, disk, network and other ports. `name`, such as "data", appears in each log line. */
 export async function realWorld(
-  { logLevel, tls, memoryBytesMax }: Pick<Config, "logLevel" | "tls" | "memoryBytesMax">,
+  config: Pick<Config, "logLevel" | "memoryBytesMax"> & TlsSettings,
   name: string,
   credentials?: Credentials,
   isAlone = false,
@@ -33,11 +35,12 @@ export async function realWorld(
     import("../../core/rpc/transport.ts"),
     import("../../core/rpc/hang_gate.ts"),
   ]);
+  const { logLevel, tls, memoryBytesMax } = config;
   const log = stderrLog(logLevel, name);
   const { systemThreads } = await import("../../core/platform/threads.ts");
   const { systemProcessor } = await import("../../core/platform/processor.ts");
   const { systemMemoryGuard } = await import("../../core/platform/memory/system.ts");
-  const certificates = certificatesIn(tls, { clock: systemClock, log });
+  const certificates = certificatesIn(tls, { clock: systemClock, log }, transitionOf(config));
   certificates?.checkServer();
   const transport = grpcTransport({
     clock: systemClock,
@@ -64,11 +67,11 @@ export async function realWorld(
 export async function zookeeper(
   config: Config,
   { clock, random, log, certificates }: ServerWorld,
-  login?: () => string | undefined,
+  own?: Pick<ZooKeeperOptions, "login" | "isPlain">,
 ): Promise<Coordinator> {
   const { zookeeperCoordinator } = await import("../../core/coordination/zookeeper.ts");
   const { zk: servers, sessionTimeoutMs, callTimeoutMs } = config;
-  return zookeeperCoordinator({
+  const coordinator = zookeeperCoordinator({
     servers,
     sessionTimeoutMs,
     callTimeoutMs,
@@ -76,6 +79,9 @@ export async function zookeeper(
     random,
     log,
     certificates,
-    login,
+    ...own,
   });
+  if (certificates?.transition === undefined) return coordinator;
+  const { readingTlsStage } = await import("../../core/cluster/tls_stage.ts");
+  return readingTlsStage(coordinator, config.root, certificates);
 }

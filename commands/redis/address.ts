@@ -1,6 +1,7 @@
 /** The address of a Redis port, as a flag gives it. */
 
 import type { FlagValues } from "../framework/command.ts";
+import { mayBePlain, type TlsSettings, unprotectedAdvice } from "../process/transition.ts";
 import { isLoopback, parseAddress } from "../../core/platform/address.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import type { Address } from "../../core/platform/ports.ts";
@@ -12,13 +13,13 @@ export const REDIS_PORT = 6379;
  *
  * @throws KvError `invalid`; `refused` if the port would be reachable from the network without TLS
  */
-export function redisAddress(text: string, flags: FlagValues, isEncrypted: boolean): Address {
+export function redisAddress(text: string, flags: FlagValues, config: TlsSettings): Address {
   const bare = text.replace(/^redis:\/\//i, "tcp://").replace(/^rediss:\/\//i, "tls://");
-  const address = parseAddress(bare, { defaultPort: REDIS_PORT, isEncrypted });
-  if (isEncrypted || flags.boolean("insecure") || isLoopback(address)) return address;
+  const address = parseAddress(bare, { defaultPort: REDIS_PORT, isEncrypted: config.tls !== "off" });
+  if (!mayBePlain(config) || flags.boolean("insecure") || isLoopback(address)) return address;
   throw new KvError(
     "refused",
     `the Redis port ${address} is reachable from the network, and has no TLS. ` +
-      "Create certificates with kv cert and pass their directory to --tls, or accept that with --insecure",
+      unprotectedAdvice(config),
   );
 }

@@ -7,6 +7,7 @@ import { fitMaxClients } from "./max_clients.ts";
 import { shardAddresses } from "./shard_ports.ts";
 import { temporarySnapshot } from "./snapshots.ts";
 import type { Source } from "../monitor/sources.ts";
+import { mayBePlain, transitionOf } from "../process/transition.ts";
 import type { Credentials } from "../../core/cluster/credentials.ts";
 import { VERSION } from "../../core/platform/version.ts";
 import { joinAddress, splitAddress } from "../../core/platform/address.ts";
@@ -161,7 +162,7 @@ export class RedisPort {
   constructor(private readonly options: PortOptions) {
     const { config: { logLevel, tls, memoryBytesMax }, server } = options;
     this.#password = server === undefined ? passwordOfEnvironment() : server.password;
-    if (server === undefined && tls !== "off" && this.#password !== undefined) {
+    if (server === undefined && !mayBePlain(options.config) && this.#password !== undefined) {
       const way = "With TLS, clients send the token of a user: unset it, and see kv user add --token";
       throw new KvError("invalid", `KV_REDIS_PASSWORD is for clusters without TLS. ${way}`);
     }
@@ -173,7 +174,7 @@ export class RedisPort {
       log,
       memoryGuard: systemMemoryGuard(memoryBytesMax, { clock: systemClock, log }),
     };
-    this.certificates = certificatesIn(tls, this.#world);
+    this.certificates = certificatesIn(tls, this.#world, transitionOf(options.config));
     this.#parameters = server?.parameters ?? new ParameterStore();
     if (server === undefined) {
       this.#parameters.assume({ "tcp-keepalive": KEEPALIVE_MS / 1000, "tcp-backlog": redisBacklog() });
@@ -274,7 +275,16 @@ export class RedisPort {
   }
 
   get #hasUsers(): boolean {
-    return this.certificates !== undefined && this.#password === undefined;
+    if (this.certificates === undefined || this.#hasPlainClients) return false;
+    return this.options.server === undefined || this.#password === undefined;
+  }
+
+  /**
+   * Whether clients log in as they did before the transition to TLS. The front end then checks them itself, as it does
+   * without TLS, and needs the rights of a server for that.
+   */
+  get #hasPlainClients(): boolean {
+    return this.certificates?.transition?.hasPlainClients ?? false;
   }
 
   get #sentinelAddress(): Address | undefined {
@@ -364,7 +374,10 @@ export class RedisPort {
   }
 
   #transportOf(token: Token): Transport {
-    return clientTransport({ ...this.#world, certificates: this.certificates?.withoutIdentity(), token });
+    const certificates = this.#hasPlainClients
+      ? this.certificates?.shared()
+      : this.certificates?.withoutIdentity();
+    return clientTransport({ ...this.#world, certificates, token });
   }
 
   async #bind(...[address, accept]: Parameters<Sockets["listen"]>): Promise<Listener> {
@@ -382,8 +395,10 @@ export class RedisPort {
     }
   }
 
-  #accessTo(masters: readonly Address[], local: LocalNodes): ClusterAccess {
+  #accessTo(masters: readonly Address[], nodes: LocalNodes): ClusterAccess {
     const { config: { timeoutMs, pingPeriodMs, redisOrder }, server } = this.options;
+    // A call within the process shows no certificate, and only `kv server` has a secret to show instead.
+    const local: LocalNodes = this.#hasPlainClients && server === undefined ? new Map() : nodes;
     return {
       ...this.#world,
       masters,

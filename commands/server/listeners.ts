@@ -4,6 +4,7 @@ import { existsSync } from "@std/fs";
 import { dirname } from "node:path";
 import { pathOf, type Plan, wrongDirective } from "./plan.ts";
 import { TlsFiles } from "./tls_files.ts";
+import { mayBePlain } from "../process/transition.ts";
 import type { PortSockets } from "../redis/port.ts";
 import { boundHost } from "../../core/frontend/config/values.ts";
 import { encodeError } from "../../core/frontend/errors.ts";
@@ -44,7 +45,7 @@ export function firstAddress({ conf, places }: Plan): Address {
 /** Whether clients without a login must come from loopback. */
 export function isProtected({ conf, flags, password, config }: Plan): boolean {
   const isTurnedOff = conf["protected-mode"] === "no" || flags.boolean("insecure");
-  return !isTurnedOff && password === undefined && config.tls === "off";
+  return !isTurnedOff && password === undefined && mayBePlain(config);
 }
 
 /**

@@ -8,6 +8,7 @@ import { hasPeers } from "./machine.ts";
 import { type Instance, instanceOf, storeOf } from "./store.ts";
 import type { Context } from "../framework/command.ts";
 import { ignoringOutputErrors } from "../framework/io.ts";
+import { transitionOf } from "../process/transition.ts";
 import { LOG_LEVELS } from "../redis/log_level.ts";
 import type { ConnectOptions } from "../../core/client/connect.ts";
 import { Credentials } from "../../core/cluster/credentials.ts";
@@ -130,7 +131,7 @@ function credentialsOf(
 export function clientOptionsOf(
   { config, credentials }: Pick<Plan, "config" | "credentials">,
 ): ConnectOptions {
-  return { ...config, serverToken: credentials.token };
+  return { ...config, transition: transitionOf(config), serverToken: credentials.token };
 }
 
 /** The directives, with what CONFIG SET has changed since. */

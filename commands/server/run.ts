@@ -15,10 +15,12 @@ import { firstAddress, serverSockets } from "./listeners.ts";
 import { hasPeers } from "./machine.ts";
 import { barrierAt, OwnPorts } from "./own_ports.ts";
 import { clientOptionsOf, pathOf, type Plan, planOf } from "./plan.ts";
+import { ownPod } from "./pod.ts";
 import { holdDirectory, openLog, writePid } from "./process.ts";
 import { loadRedisData, pendingRedisData } from "./redis_data.ts";
 import { checkSafeguards, claimStore } from "./store_claim.ts";
 import { Supervisor } from "./supervisor.ts";
+import { keepTlsStage } from "./tls_stage.ts";
 import { upstreamOf } from "./upstream.ts";
 import { UserFiles } from "./user_files.ts";
 import { archiverOf } from "../archiver.ts";
@@ -30,6 +32,7 @@ import { OwnDumpFile, temporarySnapshot } from "../redis/snapshots.ts";
 import { announcePage } from "../process/announce.ts";
 import { openMonitor } from "../process/monitor.ts";
 import { redisStopRequest } from "../process/stop.ts";
+import { mayBePlain } from "../process/transition.ts";
 import { realWorld, type ServerWorld } from "../process/world.ts";
 import { howToReach } from "../up/cluster.ts";
 import type { Client } from "../../core/client/api.ts";
@@ -69,6 +72,7 @@ export async function runServer(context: Context): Promise<number> {
   cleanup.defer(holdDirectory(plan));
   await port.checkAddress();
   claimStore(plan);
+  keepTlsStage(plan);
   ownPorts.keepPassword();
   dumpFile?.removeUnfinished();
   cleanup.defer(() => dumpFile?.removeUnfinished());
@@ -128,6 +132,7 @@ function serverOf(
     },
     announcedAddress: announcedAddress(plan, machine),
     hostMemoryBytes: hostBytes(),
+    pod: ownPod(),
     disk: systemDisk,
     worldOf: (name) => realWorld(config, name, credentials, machine.isAlone),
     connect: (node, loader) => connectTo(plan, node, loader),
@@ -170,7 +175,7 @@ function sourcesOf(plan: Plan, { isAlone }: Machine, progress: LoadProgress): So
 }
 
 function isOpenToAll({ conf, config, password }: Plan, users: DeclaredUsers): boolean {
-  return conf["protected-mode"] === "no" && password === undefined && config.tls === "off" &&
+  return conf["protected-mode"] === "no" && password === undefined && mayBePlain(config) &&
     !users.logins.isNeeded;
 }
 

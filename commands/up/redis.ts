@@ -1,5 +1,6 @@
 /** The Redis port of `kv up`. */
 
+import type { TlsSettings } from "../process/transition.ts";
 import { resolve } from "node:path";
 import type { Plan, StartedCluster } from "./cluster.ts";
 import type { Context, FlagValues } from "../framework/command.ts";
@@ -12,17 +13,17 @@ import { shellWord } from "../../core/platform/shell_word.ts";
 /** Returns the address of the Redis port and whether it may move to a free one, or undefined for `--redis off`. */
 function placeOf(
   flags: FlagValues,
-  isEncrypted: boolean,
+  config: TlsSettings,
 ): Pick<PortOptions, "address" | "mayMove"> | undefined {
   const text = flags.text("redis");
   if (text === "off") return undefined;
-  const address = redisAddress(text ?? `:${REDIS_PORT}`, flags, isEncrypted);
+  const address = redisAddress(text ?? `:${REDIS_PORT}`, flags, config);
   return { address, mayMove: text === undefined || flags.boolean("auto-port") };
 }
 
 /** Refuses a bad address, or one that is taken, before any server starts. */
 export async function checkRedis({ flags, config }: Context): Promise<void> {
-  const place = placeOf(flags, flags.boolean("tls") || config.tls !== "off");
+  const place = placeOf(flags, flags.boolean("tls") ? { ...config, tls: "on" } : config);
   if (place === undefined || place.mayMove) return;
   const { RedisPort } = await import("../redis/port.ts");
   await new RedisPort({ ...place, config: { ...config, tls: "off" } }).checkAddress();
@@ -35,7 +36,7 @@ export async function openRedis(
   masters: readonly Address[],
   started: StartedCluster,
 ): Promise<string | undefined> {
-  const place = placeOf(flags, config.tls !== "off");
+  const place = placeOf(flags, config);
   if (place === undefined) return undefined;
   const { RedisPort } = await import("../redis/port.ts");
   const port = new RedisPort({ ...place, config });

@@ -20,7 +20,7 @@ import type {
   SetLoaderRequest,
   SetMaxmemoryRequest,
 } from "../../proto/gen/kv/v1/admin.ts";
-import type { ArchiveStatus, StatusReply } from "../../proto/gen/kv/v1/kv.ts";
+import type { ArchiveStatus, ServerSettings, StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 import type {
   CursorReply,
   CursorRequest,
@@ -460,6 +460,10 @@ export interface Admin {
   changeUser(request: ChangeUserRequest): Promise<Ring>;
   /** Gives the machines of `kv server --peers` a new secret. Resolves when none accepts the former one. */
   rotateSecret(): Promise<void>;
+  /** Ends the transition to TLS. Resolves with the ring in which the end has begun. */
+  requireTls(): Promise<Ring>;
+  /** Asks the server at this address for the settings with which it runs. */
+  settings(address: Address): Promise<ServerSettings>;
   /**
    * Makes the versions of all future writes of keys greater than `above`. Resolves with the new ring; an owner follows
    * the rule once it has that ring.

@@ -5,6 +5,7 @@ import { openClient, type OpenOptions } from "./open.ts";
 import { certificatesIn } from "../platform/certificates.ts";
 import type { LogLevel } from "../platform/ports.ts";
 import { environment, stderrLog, systemClock } from "../platform/system.ts";
+import type { TlsTransition } from "../platform/tls_transition.ts";
 import { clientTransport } from "../rpc/client.ts";
 
 export interface ConnectOptions extends Omit<OpenOptions, "log" | "certificates"> {
@@ -12,6 +13,8 @@ export interface ConnectOptions extends Omit<OpenOptions, "log" | "certificates"
   readonly logLevel?: LogLevel;
   /** A directory with certificates, or "off"; default: the environment variable KV_TLS. */
   readonly tls?: string;
+  /** With it, the client also calls servers that have no TLS yet. */
+  readonly transition?: TlsTransition | undefined;
 }
 
 /**
@@ -19,8 +22,8 @@ export interface ConnectOptions extends Omit<OpenOptions, "log" | "certificates"
  * machine. The default is the environment variable KV_ADDR, or 127.0.0.1:9666. The process can exit only after `close`.
  */
 export function connect(addresses?: string, options: ConnectOptions = {}): Client {
-  const { tls = environment("KV_TLS"), logLevel = "warn", ...others } = options;
+  const { tls = environment("KV_TLS"), logLevel = "warn", transition, ...others } = options;
   const log = stderrLog(logLevel, "kv");
-  const certificates = certificatesIn(tls, { clock: systemClock, log });
+  const certificates = certificatesIn(tls, { clock: systemClock, log }, transition);
   return openClient(addresses, { ...others, log, certificates }, clientTransport);
 }

@@ -45,9 +45,16 @@ export function openClient(
     );
   }
   const passwordToken = tokenOfPassword(password ?? passwordOfEnvironment()) || NO_PASSWORD;
-  const own = () => certificates === undefined ? serverToken?.() ?? passwordToken : token;
-  const shown = loader === undefined ? own : () => loaderToken(loader, own());
-  const transport = transportWith({ clock, log, certificates, token: shown });
+  const shown = (own: () => string | undefined) =>
+    loader === undefined ? own : () => loaderToken(loader, own());
+  const plainToken = shown(() => serverToken?.() ?? passwordToken);
+  const transport = transportWith({
+    clock,
+    log,
+    certificates,
+    token: certificates === undefined ? plainToken : shown(() => token),
+    plainToken,
+  });
   return createClient({
     ...others,
     masters: clusterAddresses(addresses, certificates !== undefined),

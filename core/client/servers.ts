@@ -29,7 +29,7 @@ import type {
   SetLoaderRequest,
   SetMaxmemoryRequest,
 } from "../../proto/gen/kv/v1/admin.ts";
-import type { ArchiveStatus, StatusReply } from "../../proto/gen/kv/v1/kv.ts";
+import type { ArchiveStatus, ServerSettings, StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
 /** A change of users waits this long for each server to enforce it. */
 const SPREAD_MS = 2000;
@@ -177,6 +177,14 @@ export class Servers implements Admin {
       throw servers[0]?.error ?? new KvError("unavailable", "no node answers. See kv status");
     }
     await this.#change(node.address, admin.rotateSecret, {}, Math.max(this.timeoutMs, ROTATION_TIMEOUT_MS));
+  }
+
+  async requireTls(): Promise<Ring> {
+    return ringFromMessage(await this.#masters.request(admin.requireTls, {}, "repeatable"));
+  }
+
+  settings(address: Address): Promise<ServerSettings> {
+    return this.#call(address, admin.settings, {});
   }
 
   async #awaitRing(address: Address, version: number): Promise<void> {

@@ -51,6 +51,7 @@ const COMMANDS: Readonly<Record<string, readonly string[]>> = {
 /** The service through which machines find each other. Its replies contain the machines' secret. */
 const PEERS_SERVICE = "kv.v1.Peers";
 const STATUS_PATH = "/kv.v1.Routing/Status";
+const REQUIRE_TLS_PATH = "/kv.v1.Admin/RequireTls";
 
 /**
  * One user's rights in two forms: for calls of kv's native services, and for the calls that carry Redis commands. The
@@ -163,8 +164,13 @@ export class RingAccess implements Access {
     const service = path.split("/")[1]!;
     const audience = AUDIENCES[service];
     const { token, isVouchedFor } = this.credentials?.unwrap(shown.token) ?? { token: shown.token };
-    const needsCertificate = service === PEERS_SERVICE && this.credentials?.hasTls;
-    const claims = !needsCertificate && this.credentials?.trusts(token, purposeOf(service, audience))
+    if (shown.isPlain && path === REQUIRE_TLS_PATH) {
+      throw new KvError("forbidden", "this needs TLS: set KV_TLS to the directory of the server certificate");
+    }
+    // In the transition to TLS, a plain caller meets the rules of a server without TLS.
+    const hasTls = this.credentials && this.credentials.hasTls && !shown.isPlain;
+    const needsCertificate = service === PEERS_SERVICE && hasTls;
+    const claims = !needsCertificate && this.credentials?.trusts(token, purposeOf(service, audience), hasTls)
       ? trustedClaims(token)
       : { ...shown, token };
     const commands = COMMANDS[path];
@@ -172,8 +178,8 @@ export class RingAccess implements Access {
     if (claims.isUnnamed && isForRedis) this.#checkDefaultIsOpen();
     if (claims.isMember && claims.actsAs === undefined) return MEMBER;
     if (audience === "anybody") return ANONYMOUS;
-    if (!claims.isMember && claims.user === undefined && !isVouchedFor) this.#checkBarrier();
-    const isUntrusted = !claims.isMember && this.credentials?.hasTls === false;
+    if (hasTls && !claims.isMember && claims.user === undefined && !isVouchedFor) this.#checkBarrier();
+    const isUntrusted = !claims.isMember && hasTls === false;
     const callers = isUntrusted ? this.#withoutLogin(claims, path, audience) : this.#userOf(claims);
     const user = callers?.[isForRedis ? "redis" : "native"];
     if (user === undefined) return MEMBER;

@@ -28,6 +28,7 @@ function row<Q, A>({ path }: Method<Q, A>, describe: Describe<Q>): [string, Desc
  */
 const DESCRIPTIONS: ReadonlyMap<string, Describe<never>> = new Map([
   row(admin.copies, () => undefined),
+  row(admin.settings, () => undefined),
   row(admin.confirmRing, () => undefined),
   row(admin.markFlush, () => undefined),
   row(admin.changeUser, userChangeOf),

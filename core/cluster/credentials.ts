@@ -154,11 +154,15 @@ export class Credentials implements TokenJudge {
     this.#changed.emit();
   }
 
-  /** Whether a caller with this token has the rights of a server. With TLS, no user's password gives those. */
-  trusts(token: string | undefined, purpose: Purpose = "keys"): boolean {
+  /**
+   * Whether a caller with this token has the rights of a server. With TLS, no user's password gives those.
+   *
+   * @param hasTls whether the caller's connection has TLS
+   */
+  trusts(token: string | undefined, purpose: Purpose = "keys", hasTls = this.hasTls): boolean {
     const words = wordsOf(token);
     if (words.some((word) => word !== NO_SECRET && this.secrets.includes(word))) return true;
-    if (this.hasTls) return false;
+    if (hasTls) return false;
     const mayUsePassword = !this.needsOperator || this.#isExempt(purpose);
     return (mayUsePassword && this.#acceptsPassword(words)) || this.#hasOperatorToken(words);
   }

@@ -1,6 +1,6 @@
 /** The layout of kv's tree in the coordinator: its paths, the servers' registrations, and the ring document. */
 
-import { CoordinatorError, parentOf, type Session } from "../coordination/coordinator.ts";
+import { CoordinatorError, hasFault, parentOf, type Session } from "../coordination/coordinator.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Address } from "../platform/ports.ts";
 import { DATABASES_MAX } from "../platform/spaces.ts";
@@ -45,6 +45,19 @@ export async function ensurePaths(session: Session, paths: Paths): Promise<void>
   await Promise.all(parents.map((path) => session.ensurePath(path)));
   const all = [parentOf(ring), parentOf(masterLock), ...parents, ring];
   await Promise.all(all.map((path) => session.protect(path)));
+}
+
+/**
+ * Resets the ACLs of all znodes from `path` down. Each names the login that has created it, which may come from a
+ * former secret, or admits anybody if it dates from before TLS.
+ */
+export async function protectTree(session: Session, path: string): Promise<void> {
+  await session.protect(path);
+  const children = await session.children(path).catch((error) => {
+    if (hasFault(error, "no-node")) return [];
+    throw error;
+  });
+  await Promise.all(children.map((name) => protectTree(session, `${path}/${name}`)));
 }
 
 /** Gives a coordinator its first ring, from data that exists already. A ring that is there stays. */

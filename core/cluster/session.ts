@@ -11,7 +11,8 @@ import {
 } from "../coordination/coordinator.ts";
 import type { Config } from "../platform/config.ts";
 import { messageOf } from "../platform/errors.ts";
-import type { Address, Cancel, World } from "../platform/ports.ts";
+import type { Address, Cancel } from "../platform/ports.ts";
+import type { TlsWorld } from "../platform/tls_transition.ts";
 
 /** The longest backoff before a server reads the coordinator's state again after a failure. Half of it is jitter. */
 const RETRY_MS = 300;
@@ -21,7 +22,7 @@ const FAILURES_BEFORE_WARNING = 40;
 
 /** The dependencies and settings of a master or a node. */
 export interface ServerOptions {
-  readonly world: World;
+  readonly world: TlsWorld;
   readonly coordinator: Coordinator;
   readonly config: Config;
   /** Where to listen; port 0 takes a free one. */

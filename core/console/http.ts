@@ -7,6 +7,8 @@ export interface HttpRequest {
   readonly search: string;
   /** The IP address at which the request has arrived. */
   readonly localAddress: string;
+  /** Whether it has come without TLS to a port in its transition to TLS. It then meets the rules of a port without TLS. */
+  readonly isPlain?: boolean;
   /** The headers Authorization, Host, Origin and Sec-Fetch-Site; empty if they are missing. */
   readonly authorization: string;
   readonly host: string;

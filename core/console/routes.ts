@@ -43,6 +43,8 @@ export interface ConsoleOptions {
   readonly archive?: OpenArchive | undefined;
   /** The server's password. If it is set, it guards the keys in place of users' tokens. */
   readonly password: string | undefined;
+  /** The password for requests without TLS during the transition to TLS. */
+  readonly plainPassword?: string | undefined;
   /** The credentials of `kv server`, with which the console reaches the cluster. */
   readonly credentials?: Credentials | undefined;
   /** Why the Redis port would keep out anybody who has reached this address of the machine. */
@@ -62,6 +64,8 @@ export class ConsoleRoutes {
   readonly #timelines: ArchiveTimelines;
   /** The users' accounts, which are opened when a page first asks for keys. */
   #accounts: Accounts | undefined;
+  /** The accounts of the requests without TLS during the transition to TLS. */
+  #plainAccounts: Accounts | undefined;
 
   constructor(private readonly options: ConsoleOptions) {
     this.#recorder = new Recorder(options.world.clock, () => this.#connect());
@@ -102,6 +106,7 @@ export class ConsoleRoutes {
   close(): void {
     this.#recorder.close();
     this.#accounts?.close();
+    this.#plainAccounts?.close();
   }
 
   async #document(request: HttpRequest, token: string): Promise<object | null | undefined> {
@@ -170,7 +175,10 @@ export class ConsoleRoutes {
 
   async #account(request: HttpRequest, token: string): Promise<Account> {
     const { certificates, ownAddresses } = this.options;
-    const reason = whyForeign(request, certificates === undefined ? ownAddresses() : undefined);
+    const reason = whyForeign(
+      request,
+      certificates === undefined || request.isPlain ? ownAddresses() : undefined,
+    );
     if (reason !== undefined) throw new KvError("forbidden", reason);
     const barrier = this.options.barrierAt?.(request.localAddress);
     if (barrier !== undefined) {
@@ -179,7 +187,9 @@ export class ConsoleRoutes {
         `${barrier}, so the console shows no keys. See kv server --open-own-ports`,
       );
     }
-    const accounts = this.#accounts ??= this.#openAccounts();
+    const accounts = request.isPlain
+      ? this.#plainAccounts ??= this.#openAccounts(true)
+      : this.#accounts ??= this.#openAccounts(false);
     const login = parseLoginToken(token);
     const account = (login && await accounts.login(login.name, login.password)) ??
       await accounts.login(DEFAULT_USER, token) ??
@@ -191,11 +201,20 @@ export class ConsoleRoutes {
   /**
    * Opens accounts like those of a Redis port. With TLS, a user's connections show that user's token, and not the
    * server's certificate.
+   *
+   * @param isPlain whether they are for requests without TLS during the transition to TLS
    */
-  #openAccounts(): Accounts {
-    const { certificates, credentials, world } = this.options;
+  #openAccounts(isPlain: boolean): Accounts {
+    const { certificates, credentials, world, plainPassword } = this.options;
+    const password = isPlain ? plainPassword : this.options.password;
+    // A server without TLS cannot check users, so only accounts that check them here may call one.
+    const isTrusted = isPlain || (password !== undefined && certificates?.transition?.isOpen);
     const transportOf = (token: Token) =>
-      clientTransport({ ...world, certificates: certificates?.withoutIdentity(), token });
+      clientTransport({
+        ...world,
+        certificates: isTrusted ? certificates?.shared() : certificates?.withoutIdentity(),
+        token,
+      });
     const options: AccountOptions = {
       ...world,
       masters: this.#cluster(),
@@ -204,10 +223,10 @@ export class ConsoleRoutes {
       serverTransportOf: credentials && ((user) => transportOf(credentials.tokenFor(user))),
       backendOf: createRouter,
     };
-    if (certificates !== undefined && this.options.password === undefined) {
+    if (certificates !== undefined && !isPlain && password === undefined) {
       return new CheckedAccounts(options);
     }
-    return new TrustedAccounts(options, this.options.password);
+    return new TrustedAccounts(options, password);
   }
 
   #cluster(): readonly Address[] {

@@ -13,7 +13,7 @@ import {
   type TreeOperation,
 } from "./coordinator.ts";
 import { SessionBase, type Watched, Watches } from "./session.ts";
-import { type Credentials, ZooKeeperConnection } from "./zookeeper_connection.ts";
+import { certificatesOf, type Credentials, ZooKeeperConnection } from "./zookeeper_connection.ts";
 import { fillersAfter } from "./zookeeper_history.ts";
 import type { Certificates } from "../platform/certificates.ts";
 import { messageOf } from "../platform/errors.ts";
@@ -40,6 +40,8 @@ export interface ZooKeeperOptions extends Pick<World, "clock" | "random" | "log"
   readonly certificates?: Certificates | undefined;
   /** Gives each new connection its `USER:PASSWORD`. Without TLS, the ACLs then name this digest login. */
   readonly login?: (() => string | undefined) | undefined;
+  /** Whether the server has no TLS at the moment, although this process has certificates. */
+  readonly isPlain?: (() => boolean) | undefined;
 }
 
 /**
@@ -136,9 +138,10 @@ class ZooKeeperSession extends SessionBase {
 
   get #acls(): Acls {
     const { OPEN_ACL_UNSAFE, CREATOR_ALL_ACL } = zookeeper.ACL;
-    return (this.options.certificates ?? this.options.login?.()) === undefined
-      ? OPEN_ACL_UNSAFE
-      : CREATOR_ALL_ACL;
+    if (this.options.login?.() !== undefined) return CREATOR_ALL_ACL;
+    // During the transition to TLS, the servers without a certificate must keep their access.
+    const certificates = certificatesOf(this.options);
+    return certificates === undefined || certificates.transition?.isOpen ? OPEN_ACL_UNSAFE : CREATOR_ALL_ACL;
   }
 
   override async protect(path: string): Promise<void> {

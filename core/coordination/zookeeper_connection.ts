@@ -54,9 +54,17 @@ interface ConnectionOptions {
   /** The TLS certificates. Without them, the connection is not encrypted. */
   readonly certificates?: Certificates | undefined;
   readonly login?: (() => string | undefined) | undefined;
+  readonly isPlain?: (() => boolean) | undefined;
   readonly clock: Clock;
   /** Called when the server refuses a request for a reason that only an operator can remove. */
   readonly onRefusal: (reason: string) => void;
+}
+
+/** Returns the certificates for a new connection, or undefined if it has no TLS. */
+export function certificatesOf(
+  options: Pick<ConnectionOptions, "certificates" | "isPlain">,
+): Certificates | undefined {
+  return options.isPlain?.() ? undefined : options.certificates;
 }
 
 type Done<T> = (error: Exception | null | undefined, value: T) => void;
@@ -88,7 +96,7 @@ export class ZooKeeperConnection {
 
   /** Connects to a server. Rejects with `connection-loss`, or with `session-expired` if the session has ended. */
   static async open(options: ConnectionOptions, timeoutMs: number): Promise<ZooKeeperConnection> {
-    const connection = new ZooKeeperConnection(options);
+    const connection = new ZooKeeperConnection({ ...options, certificates: certificatesOf(options) });
     await connection.#connect(timeoutMs);
     return connection;
   }

@@ -20,7 +20,7 @@ const TIMEOUT_MS = 5000;
  * @throws CoordinatorError `bad-version` unless `version` is that of the present list
  */
 export async function reconfigure(
-  options: Pick<ZooKeeperOptions, "sessionTimeoutMs" | "certificates" | "login" | "clock">,
+  options: Pick<ZooKeeperOptions, "sessionTimeoutMs" | "certificates" | "login" | "isPlain" | "clock">,
   server: string,
   members: readonly string[],
   version: number,

@@ -1,5 +1,6 @@
 /** The state of a cluster as the commands report it, and the names of nodes and slots in their input and output. */
 
+import { Pods } from "./pods.ts";
 import type { Client, ServerStatus } from "../client/api.ts";
 import { joinAddress, splitAddress } from "../platform/address.ts";
 import { known } from "../platform/assert.ts";
@@ -42,10 +43,13 @@ export class ClusterView {
   readonly #served = new Map<number, SlotStatus>();
   readonly startedAs: StartedAs;
   readonly isMachines: boolean;
+  /** Defined if the servers run in Kubernetes. */
+  readonly pods: Pods | undefined;
 
   constructor(readonly ring: Ring, readonly servers: readonly ServerStatus[]) {
     this.startedAs = startedAs(servers);
     this.isMachines = areMachines(servers);
+    this.pods = Pods.of(servers);
     for (const { address, reply } of servers) {
       if (reply?.node === undefined) continue;
       this.#replies.set(reply.node.id, reply);

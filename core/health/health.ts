@@ -12,6 +12,7 @@ import { brokenLinks, cutOffNodes } from "./links.ts";
 import { unfinishedLoad } from "./loading.ts";
 import { fullMemory, lowMemory, reachedMaxmemory } from "./memory.ts";
 import { notesOn } from "./notes.ts";
+import { Pods } from "./pods.ts";
 import { divergedReplicas, missingReplicas, overloadedOwners, quarantinedReplicas } from "./replicas.ts";
 import { unfinishedMove } from "./seal.ts";
 import { noActiveMaster, oldRing, silentNodes, weakFailover, whyNoRing } from "./servers.ts";
@@ -84,19 +85,22 @@ export const PROBLEM_KINDS: readonly string[] = [...new Set(CHECKS.map(([kind]) 
 export function healthOf(ring: Ring | undefined, servers: readonly ServerStatus[]): Health {
   if (ring === undefined) {
     const { what, todo } = machineProblems(servers)[0] ?? whyNoRing(servers);
-    const problem = problemOf("servers", { state: "unavailable", what, todo, slots: [] });
+    const problem = problemOf("servers", { state: "unavailable", what, todo, slots: [] }, Pods.of(servers));
     return { state: "unavailable", problems: [problem], notes: [] };
   }
   const view = new ClusterView(ring, servers);
-  const found = CHECKS.flatMap(([kind, check]) => check(view).map((finding) => problemOf(kind, finding)));
+  const found = CHECKS.flatMap(([kind, check]) =>
+    check(view).map((finding) => problemOf(kind, finding, view.pods))
+  );
   const problems = found.length > 0
     ? found
-    : singlePointsOfFailure(view).map((each) => problemOf("replicas", each));
+    : singlePointsOfFailure(view).map((each) => problemOf("replicas", each, view.pods));
   const isAvailable = problems.every(({ state }) => state !== "unavailable");
   const state = !isAvailable ? "unavailable" : problems.length > 0 ? "degraded" : "healthy";
   return { state, problems, notes: notesOn(view, isAvailable) };
 }
 
-function problemOf(kind: string, finding: Finding): Problem {
-  return { ...finding, kind, commands: commandsIn(finding.todo) };
+function problemOf(kind: string, finding: Finding, pods: Pods | undefined): Problem {
+  const todo = pods?.complete(kind, finding.todo) ?? finding.todo;
+  return { ...finding, todo, kind, commands: commandsIn(todo) };
 }

@@ -3,6 +3,8 @@
 import { archiveNotes } from "./archive.ts";
 import { buildNotes, leftOutNotes } from "./indexes.ts";
 import { overbookedHosts } from "./memory.ts";
+import { differentSettings } from "./settings.ts";
+import { tlsNotes } from "./tls.ts";
 import { indispensable, indispensableZones } from "./survival.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import { isDrained } from "../ring/departures.ts";
@@ -12,6 +14,8 @@ import { membersOf } from "../ring/ring.ts";
 export function notesOn(view: ClusterView, isAvailable: boolean): string[] {
   return [
     ...isAvailable ? whatItSurvives(view) : [],
+    ...tlsNotes(view),
+    ...differentSettings(view),
     ...overload(view),
     ...overbookedHosts(view),
     ...drains(view),

@@ -1,7 +1,8 @@
 /** The advice that depends on how a cluster was started. Each text completes a sentence. */
 
 import { type ClusterView, type StartedAs, startedRoleOf } from "./cluster_view.ts";
-import { membersOf, type RingMember } from "../ring/ring.ts";
+import type { Pods } from "./pods.ts";
+import { membersOf, type NodeRef, type RingMember } from "../ring/ring.ts";
 
 interface Remedies {
   /** The advice if no node has ever joined. */
@@ -32,7 +33,29 @@ const REMEDIES: { readonly [Kind in StartedAs]: (view: ClusterView) => Remedies 
  * master, a standby or ZooKeeper.
  */
 export function remediesFor(view: ClusterView): Remedies {
-  return REMEDIES[view.startedAs](view);
+  return view.pods === undefined ? REMEDIES[view.startedAs](view) : forPods(view, view.pods);
+}
+
+function forPods(view: ClusterView, pods: Pods): Remedies {
+  const isLone = view.startedAs === "lone";
+  const look = isLone ? pods.checkLog : pods.findDown;
+  const grow = pods.helm(`replicas=${isLone ? 3 : "N"}`);
+  return {
+    startNode: isLone ? look : `wait a few seconds. If this lasts, ${look}`,
+    startMaster: look,
+    addReplica: isLone
+      ? `grow to three pods with ${grow}`
+      : `${look}. If there are too few pods, run ${grow}`,
+    revive: ({ address, ref }) =>
+      isLone ? look : pods.revive(address, view.hasActiveMaster && !mayHaveLastReplica(view, ref)),
+    reachCoordinator: look,
+  };
+}
+
+function mayHaveLastReplica(view: ClusterView, node: NodeRef): boolean {
+  return view.ring.slots.some(({ isr }) =>
+    isr.some(({ id }) => id === node.id) && !isr.some((each) => view.answers(each))
+  );
 }
 
 function forProcesses({ ring }: ClusterView): Remedies {
@@ -77,10 +100,7 @@ function addMachine({ servers }: ClusterView): string {
 }
 
 function reviveMachine(view: ClusterView, { address, ref }: RingMember): string {
-  const mayHaveLastReplica = view.ring.slots.some(({ isr }) =>
-    isr.some(({ id }) => id === ref.id) && !isr.some((each) => view.answers(each))
-  );
-  if (mayHaveLastReplica) {
+  if (mayHaveLastReplica(view, ref)) {
     return "start it again on its directory, which may have the only replica of some keys";
   }
   const hasEnough = membersOf(view.ring).filter(({ ref }) => view.isAlive(ref)).length >= view.ring.copies;

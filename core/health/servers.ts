@@ -1,6 +1,7 @@
 /** The servers that do not answer, and the masters and coordinator that a failover needs. */
 
 import { type Cause, degraded, type Finding } from "./finding.ts";
+import { loginAdvice } from "./logins.ts";
 import { ONLY_WITH_MASTER, remediesFor } from "./remedies.ts";
 import { machineProblems } from "./voters.ts";
 import { type ClusterView, startedAs } from "./cluster_view.ts";
@@ -71,7 +72,7 @@ export function silentNodes(view: ClusterView): Finding[] {
     const name = view.nameOf(ref);
     const { error } = view.servers.find((server) => server.address === address) ?? {};
     if (isLoginProblem(error)) {
-      const todo = "give that server the password and the certificate authority that the others have";
+      const todo = loginAdvice(view.servers, error);
       return degraded(`${name} runs, but this command cannot log in there: ${error?.message}`, todo);
     }
     if (!view.answers(ref)) {

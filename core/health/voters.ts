@@ -1,6 +1,7 @@
 /** The votes of the machines of `kv server --peers`. Without a majority of them, no master works and nothing fails over. */
 
 import { degraded, type Finding } from "./finding.ts";
+import { Pods } from "./pods.ts";
 import type { ServerStatus } from "../client/api.ts";
 import type { Address } from "../platform/ports.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
@@ -19,7 +20,10 @@ export function machineProblems(servers: readonly ServerStatus[]): Finding[] {
   const cause = ofLastMember ?? problems.find(({ isCertain }) => isCertain) ??
     (isServed ? undefined : outOfTouch(newestFirst));
   const first = cause ?? problems.find(({ isWaiting }) => isWaiting !== isServed);
-  return first === undefined ? [] : [degraded(first.what, first.todo)];
+  if (first === undefined) return [];
+  // An empty pod waits for peers that refuse its password.
+  const ofPods = first.what.includes("password is another") ? Pods.of(servers)?.otherPassword : undefined;
+  return [degraded(first.what, ofPods ?? first.todo)];
 }
 
 /**

@@ -86,6 +86,7 @@ import { withLoader } from "../ring/loading.ts";
 import { withoutPastUsers } from "../ring/login_history.ts";
 import { withMaxmemoryAt } from "../ring/maxmemory.ts";
 import { withKeyspaceEvents } from "../ring/keyspace_events.ts";
+import { type TlsChange, withTlsStage } from "../ring/tls.ts";
 
 interface LeaderOptions {
   readonly world: World;
@@ -119,6 +120,7 @@ export type RingRequest =
   | { readonly kind: "loader"; readonly request: SetLoaderRequest }
   | { readonly kind: "final-export"; readonly request: FinalExportRequest }
   | { readonly kind: "archiving"; readonly change: ArchivingChange }
+  | { readonly kind: "tls"; readonly change: TlsChange }
   | { readonly kind: "events"; readonly classes: string }
   | { readonly kind: "maxmemory"; readonly request: SetMaxmemoryRequest }
   | { readonly kind: "raise"; readonly above: number }
@@ -658,6 +660,8 @@ function changedBy(
       return withFinalExport(ring, request.request);
     case "archiving":
       return withArchiving(ring, request.change);
+    case "tls":
+      return withTlsStage(ring, request.change);
     case "events":
       return withKeyspaceEvents(ring, request.classes);
     case "maxmemory":

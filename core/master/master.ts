@@ -15,6 +15,7 @@ import {
   UnreadableRing,
 } from "../cluster/registry.ts";
 import { bindRouting, messageFor, RingKeeper } from "../cluster/rings.ts";
+import { bindSettings, settingsStatus } from "../cluster/settings.ts";
 import { VERSION } from "../platform/version.ts";
 import { type ServerOptions, SessionLoop, type SessionUser } from "../cluster/session.ts";
 import type { Session } from "../coordination/coordinator.ts";
@@ -22,6 +23,7 @@ import { breakLock, lockHolder, LockRequest, queueOf } from "../coordination/loc
 import { type ArchiverHost, Archiving, type HostedArchiver } from "./archiving.ts";
 import { HolderWatch } from "./holder_watch.ts";
 import { Leader, notInCharge, type RingRequest } from "./leader.ts";
+import { TlsStages, type TlsStagesOptions } from "./tls_stages.ts";
 import type { MachinePolicy } from "./view.ts";
 import { advertisedFor } from "../platform/address.ts";
 import { KvError } from "../platform/errors.ts";
@@ -30,6 +32,7 @@ import { eventLoopDelay, type Metric } from "../platform/metrics.ts";
 import { OwnTime } from "../platform/own_time.ts";
 import { type Address, type Cancel, type Listener, MEMBER, type Services } from "../platform/ports.ts";
 import { checkSameSettings, clusterSettingsOf, isStraggler, membersOf, type NodeRef } from "../ring/ring.ts";
+import { followTlsStage } from "../ring/tls.ts";
 import { admin } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import { Health } from "../rpc/health.ts";
@@ -79,7 +82,7 @@ type Resignation = keyof typeof RESIGNATIONS;
  */
 const FIRST_DUTIES_MS = 1000;
 
-interface MasterOptions extends ServerOptions {
+interface MasterOptions extends ServerOptions, TlsStagesOptions {
   /**
    * Returns whether a node on this machine serves all slots. The master then resigns in favour of another: if the
    * machine died with both, the failover would have to wait for a new master.
@@ -116,6 +119,7 @@ export class Master implements SessionUser {
   readonly #time: OwnTime;
   readonly #holderWatch: HolderWatch;
   readonly #archiving: Archiving;
+  readonly #tlsStages: TlsStages;
   #listener: Listener | undefined;
   #lock: LockRequest | undefined;
   readonly #resignedMs = new Map<Resignation, number>();
@@ -152,6 +156,15 @@ export class Master implements SessionUser {
       change: (change) =>
         this.#leader?.request({ kind: "archiving", change }) ?? Promise.reject(notInCharge()),
     }, options.archiver);
+    this.#tlsStages = new TlsStages(options, {
+      ring: () => this.active ? this.#rings.ring : undefined,
+      masters: () => this.#masters,
+      change: (change) => this.#leader?.request({ kind: "tls", change }) ?? Promise.reject(notInCharge()),
+    });
+    this.#rings.onRing((ring) => {
+      followTlsStage(world.certificates, ring);
+      this.#tlsStages.wake(ring);
+    });
     // Without a ring it can route no call, so a load balancer must not send it any.
     this.#rings.onRing(() => this.#health.set(this.#stopping === undefined));
   }
@@ -277,6 +290,7 @@ export class Master implements SessionUser {
 
   async #shutDown(): Promise<void> {
     this.#health.set(false);
+    this.#tlsStages.stop();
     if (this.#archiving.archiver !== undefined) await this.stopArchiver();
     this.#deposed();
     await this.#loop.stop();
@@ -299,6 +313,12 @@ export class Master implements SessionUser {
     bindKeyCalls(services, this.#rings, this.options.world);
     this.#health.bind(services);
     this.#archiving.bind(services);
+    bindSettings(services, this.options, "master");
+    services.unary(admin.requireTls, async (_, caller) => {
+      const { ring } = this.#rings;
+      if (!this.active || ring === undefined) throw notInCharge();
+      return messageFor(caller, await this.#tlsStages.require(ring));
+    });
     services.unary(cluster.propose, async (request) => {
       const refused: RefusedProposal[] = [];
       return { ring: await this.#request({ kind: "propose", request, refused }), refused };
@@ -497,6 +517,7 @@ export class Master implements SessionUser {
       longestPauseMs: this.#time.longestPauseMs,
       traffic: undefined,
       archive: this.#archiving.archiver?.status(),
+      ...settingsStatus(this.options, "master"),
     };
   }
 }

@@ -8,8 +8,9 @@ import type { LocalZooKeeper, VoterList } from "./zookeeper.ts";
 import type { Secrets } from "../cluster/secrets.ts";
 import type { Config } from "../platform/config.ts";
 import { KvError } from "../platform/errors.ts";
-import type { Address, World } from "../platform/ports.ts";
+import type { Address } from "../platform/ports.ts";
 import { SETTINGS } from "../platform/settings.ts";
+import type { TlsWorld } from "../platform/tls_transition.ts";
 import { ringToMessage } from "../ring/document.ts";
 import { isBlank, membersOf, type NodeRef, type Ring, zoneOf } from "../ring/ring.ts";
 import type {
@@ -23,7 +24,7 @@ import type {
 import { greetedLayoutOf } from "./layouts.ts";
 
 export interface PeerOptions {
-  readonly world: World;
+  readonly world: TlsWorld;
   readonly config: Config;
   /** The server's directory, which has those of the node and of ZooKeeper. */
   readonly directory: string;
@@ -155,6 +156,7 @@ export class LocalState {
       isLastMember: this.#isLastMember,
       aloneSince: this.#aloneSince,
       zooKeeperFailure: this.server.failure,
+      tlsStage: ring?.tls?.stage,
       isUntried: !this.server.isTried,
       zone: zoneOf({ address, zone: config.zone === SETTINGS.zone.default ? undefined : config.zone }),
     };

@@ -28,6 +28,7 @@ import { known } from "../platform/assert.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { SINGLE_SLOT } from "../platform/limits.ts";
 import type { Address, Call, Cancel, Services } from "../platform/ports.ts";
+import { isTlsStage } from "../platform/tls_transition.ts";
 import { settingsDifference } from "../ring/ring.ts";
 import { admin } from "../rpc/messages.ts";
 import { peers } from "../rpc/server_messages.ts";
@@ -151,15 +152,25 @@ export class Peer {
     return this.#answers && problemOf(survey, { unservedMs, blockedPort });
   }
 
-  /** Changes the cluster's secret. Resolves when all members have the new one, and accept no other. */
-  async rotateSecret(call: Call): Promise<void> {
+  /**
+   * Changes the cluster's secret. Resolves when all members have the new one, and accept no other.
+   *
+   * @param tlsEndId identifies the end of a transition to TLS. For that, the secret changes only once
+   */
+  async rotateSecret(call: Call, tlsEndId?: string): Promise<void> {
     const { clock, log } = this.options.world;
     const generation = await this.#changes.run(async () => {
       if (this.#isHalted) {
         throw new KvError("refused", "this machine is stopping, or has been told to run alone");
       }
       const survey = await this.#survey();
-      const rotation = rotationOf(survey, this.#founder.newGeneration(survey, Origin.ROTATION));
+      if (tlsEndId !== undefined && survey.own.generation?.tlsEndId === tlsEndId) {
+        return survey.own.generation;
+      }
+      const rotation = rotationOf(survey, {
+        ...this.#founder.newGeneration(survey, Origin.ROTATION),
+        tlsEndId,
+      });
       await this.#join(rotation, survey);
       log("info", "the machines change to a new secret, and restart their ZooKeepers");
       return rotation;
@@ -217,6 +228,7 @@ export class Peer {
     if (node.lastRing?.lastMember === node.self.id) return await this.#becomeLastMember();
     if (await mayRetire(survey, this.#server.session, this.options.config.root)) return this.#retire();
     this.#noteJoined(survey);
+    this.#learnTlsStage(survey);
     this.#portWatch.advance(survey);
     if (isServed(survey)) this.#unservedSinceMs = undefined;
     else this.#unservedSinceMs ??= this.options.world.clock.monotonicMs();
@@ -385,6 +397,16 @@ export class Peer {
     this.#state.files.markDrained();
     this.#halt();
     this.options.retired();
+  }
+
+  /** Learns from the other machines that the transition to TLS is over, before an empty machine gets their secret. */
+  #learnTlsStage({ others }: Survey): void {
+    for (const { tlsStage } of others) {
+      // No other machine may open the transition.
+      if (isTlsStage(tlsStage) && tlsStage !== "transition") {
+        this.options.world.certificates?.transition?.advanceTo(tlsStage);
+      }
+    }
   }
 
   #noteJoined({ own: { nodeId, ringMembers, msn } }: Survey): void {

@@ -3,8 +3,9 @@
 import { ensembleOf, present, type Survey } from "./greetings.ts";
 import { generationMates, newestVoters } from "./voters.ts";
 import type { QuorumCertificate } from "./zookeeper.ts";
+import { protectTree } from "../cluster/registry.ts";
 import type { Secrets } from "../cluster/secrets.ts";
-import { hasFault, type Session } from "../coordination/coordinator.ts";
+import type { Session } from "../coordination/coordinator.ts";
 import { hashOfToken } from "../platform/certificates.ts";
 import { KvError } from "../platform/errors.ts";
 import { type Generation, type Greeting, Origin } from "../../proto/gen/kv/v1/peers.ts";
@@ -99,17 +100,4 @@ export class SecretSwitch {
     const isMember = (nodeId: string) => survey.own.ringMembers.some((member) => member.nodeId === nodeId);
     return participants.every(({ nodeId }) => this.#seen.has(`${id} ${nodeId}`) || !isMember(nodeId));
   }
-}
-
-/**
- * Resets the ACLs of all znodes from `path` down. Each names the login that has created it, which may come from a
- * former secret.
- */
-async function protectTree(session: Session, path: string): Promise<void> {
-  await session.protect(path);
-  const children = await session.children(path).catch((error) => {
-    if (hasFault(error, "no-node")) return [];
-    throw error;
-  });
-  await Promise.all(children.map((name) => protectTree(session, `${path}/${name}`)));
 }

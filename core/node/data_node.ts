@@ -16,7 +16,7 @@ import { Lists } from "./listing.ts";
 import { holdings, MasterCalls, Membership, UNLISTED } from "./membership.ts";
 import { OperateStream } from "./native/operate_stream.ts";
 import { hasRejoined } from "./rejoining.ts";
-import { inspectionOf, type ReportedOptions, statusOf } from "./reports.ts";
+import { commandOf, inspectionOf, type ReportedOptions, statusOf } from "./reports.ts";
 import type { Indexes } from "./search/indexes.ts";
 import { NodeSlots } from "./slots.ts";
 import { HISTORY_STEPS } from "./traffic.ts";
@@ -54,6 +54,8 @@ import { Transactions } from "../txn/transactions.ts";
 import type { CopyState, DrainReply, DrainRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type { GiveUpReply, GiveUpRequest } from "../../proto/gen/kv/v1/cluster.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
+import { bindSettings } from "../cluster/settings.ts";
+import { followTlsStage } from "../ring/tls.ts";
 import { FieldExpiry } from "./field_expiry.ts";
 
 interface DataNodeOptions extends ReportedOptions {
@@ -131,6 +133,7 @@ export class DataNode {
   constructor(private readonly options: DataNodeOptions) {
     const { clock, disk, log } = options.world;
     this.access = new RingAccess(this.#rings, () => this.#isInTouch, options.credentials);
+    this.#rings.onRing((ring) => followTlsStage(options.world.certificates, ring));
     this.#startedMs = clock.monotonicMs();
     this.#saved = new SavedRing(clock, disk, options.directory, log);
     this.#ready.promise.catch(() => {});
@@ -411,6 +414,7 @@ export class DataNode {
       return { copies: this.#slots.states(slots) };
     });
     services.unary(admin.drain, (request) => this.#drain(request));
+    bindSettings(services, this.options, commandOf(this.options));
     services.unary(admin.rotateSecret, async (_, __, call) => {
       const { rotateSecret } = this.options;
       if (rotateSecret === undefined) {

@@ -5,6 +5,7 @@ import type { NodeSlots } from "./slots.ts";
 import { STATUS_STEPS } from "./traffic.ts";
 import { waitingKeys } from "./waiting_keys.ts";
 import type { ServerOptions } from "../cluster/session.ts";
+import { type SettingsCommand, settingsStatus } from "../cluster/settings.ts";
 import { MEMORY_SHARES } from "../platform/limits.ts";
 import type { Address, Caller } from "../platform/ports.ts";
 import { RunQueue } from "../platform/run_queue.ts";
@@ -119,5 +120,11 @@ export function statusOf(node: ReportedNode, caller: Caller): StatusReply {
     halted: "",
     indexes: slots.builds.status(caller),
     links: slots.peers.links,
+    ...settingsStatus(options, commandOf(options)),
   };
+}
+
+/** The command whose settings the node reports. If a master shares its process, those of the master count too. */
+export function commandOf({ launch }: ReportedOptions): SettingsCommand {
+  return launch === undefined ? "data" : "server";
 }

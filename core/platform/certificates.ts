@@ -10,6 +10,7 @@ import { KvError, messageOf } from "./errors.ts";
 import { Listeners } from "./listeners.ts";
 import type { Cancel, Claims, World } from "./ports.ts";
 import { isMissingFile } from "./text_input.ts";
+import type { TlsTransition, TlsUse } from "./tls_transition.ts";
 
 /** Every server has this DNS name in its certificate, whatever its address is. */
 export const SERVER_NAME = "node.kv";
@@ -68,10 +69,10 @@ export const CERTIFICATE_FILES = { ca: "ca.crt", cert: "tls.crt", key: "tls.key"
 export type Pems = Readonly<Record<keyof typeof CERTIFICATE_FILES, string>>;
 
 /** What the calling side of a transport needs of {@link Certificates}. */
-export type ClientCertificates = Pick<Certificates, "pems" | "onChange" | "close">;
+export type ClientCertificates = Pick<Certificates, "pems" | "onChange" | "close"> & TlsUse;
 
 /** What a listening socket needs of {@link Certificates}. */
-export type ServerCertificates = Pick<Certificates, "pems" | "onChange" | "checkServer">;
+export type ServerCertificates = Pick<Certificates, "pems" | "onChange" | "checkServer"> & TlsUse;
 
 /** The content of a certificate directory. */
 interface Files {
@@ -113,8 +114,16 @@ export class Certificates {
   readonly #changed = new Listeners<[]>();
   readonly #stop: Cancel;
 
-  /** Reads and verifies the directory, and starts to poll it. Throws KvError `invalid` if its files cannot work. */
-  constructor(private readonly directory: string, private readonly world: Pick<World, "clock" | "log">) {
+  /**
+   * Reads and verifies the directory, and starts to poll it. Throws KvError `invalid` if its files cannot work.
+   *
+   * @param transition with it, the listeners and transports that use these certificates also work without TLS
+   */
+  constructor(
+    private readonly directory: string,
+    private readonly world: Pick<World, "clock" | "log">,
+    readonly transition?: TlsTransition,
+  ) {
     this.#current = this.#verify(this.#read());
     this.#warnOfExpiry();
     this.#stop = world.clock.every(RELOAD_PERIOD_MS, () => this.reload());
@@ -164,16 +173,25 @@ export class Certificates {
   }
 
   /**
-   * Returns a view with only the trusted CAs, for a client that must be known by its token alone. Closing the view
-   * leaves this object open.
+   * Returns a view with only the trusted CAs, for a client that must be known by its token alone. It has no transition,
+   * since a token must not travel without TLS. Closing the view leaves this object open.
    */
   withoutIdentity(): ClientCertificates {
+    return this.#view(() => ({ ca: this.pems.ca, cert: "", key: "" }), undefined);
+  }
+
+  /** Returns a view with the identity and the transition. Closing the view leaves this object open. */
+  shared(): ClientCertificates {
+    return this.#view(() => this.pems, this.transition);
+  }
+
+  #view(pems: () => Pems, transition: TlsTransition | undefined): ClientCertificates {
     const cancels: Cancel[] = [];
-    const ca = () => this.pems.ca;
     return {
       get pems() {
-        return { ca: ca(), cert: "", key: "" };
+        return pems();
       },
+      transition,
       onChange: (listener) => cancels[cancels.push(this.onChange(listener)) - 1]!,
       close: () => cancels.forEach((cancel) => cancel()),
     };
@@ -342,6 +360,7 @@ function invalid(message: string): KvError {
 export function certificatesIn(
   tls: string | undefined,
   world: Pick<World, "clock" | "log">,
+  transition?: TlsTransition,
 ): Certificates | undefined {
-  return tls === undefined || tls === "off" ? undefined : new Certificates(tls, world);
+  return tls === undefined || tls === "off" ? undefined : new Certificates(tls, world, transition);
 }

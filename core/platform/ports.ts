@@ -262,6 +262,8 @@ export interface Claims {
   readonly actsAs?: string | undefined;
   /** Whether the caller has shown no credentials, and counts as a member only because the server asks for none. */
   readonly isUnnamed?: boolean;
+  /** Whether the caller has connected without TLS to a server in its transition to TLS. */
+  readonly isPlain?: boolean;
   /** The ID of the loader that the caller claims to be. That gives it no rights that it lacks otherwise. */
   readonly loader?: string | undefined;
 }
@@ -290,8 +292,8 @@ export const MEMBER: Caller = {
 };
 
 export interface TokenJudge {
-  /** Whether the token gives the rights of a server. */
-  trusts(token: string | undefined): boolean;
+  /** Whether the token gives the rights of a server over keys, on a connection with or without TLS. */
+  trusts(token: string | undefined, purpose: "keys", hasTls: boolean): boolean;
   /** Whether the token has the secret that the cluster's machines share. */
   isMachine(token: string | undefined): boolean;
 }

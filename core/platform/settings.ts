@@ -40,6 +40,7 @@ const CLIENTS = [
   "import",
   "dump",
   "status",
+  "config",
   "health",
   "explain",
   "plan",
@@ -88,6 +89,13 @@ export const SETTINGS = {
       "The directory with this process's certificates, as kv cert writes them. With it, all connections " +
       "use TLS, also those to ZooKeeper, and every client needs a certificate or a token.",
   }, { default: "off", pattern: /^[^\0]+$/, form: "directory" })),
+  tlsTransition: choice({
+    ...encryption,
+    commands: encryption.commands.filter((command) => command !== "redis"),
+    about:
+      "With `yes`, a process with tls also talks to those without it, so that a running cluster can turn " +
+      "TLS on one machine at a time. kv admin require-tls ends that, except for Redis clients.",
+  }, { default: "no", choices: ["no", "yes"] }),
 
   zk: addresses({
     ...coordinator,
@@ -384,6 +392,26 @@ type ValueOf<S> = S extends Setting<infer T> ? T : never;
 export type Config = { readonly [N in SettingName]: ValueOf<(typeof SETTINGS)[N]> } & KeyLayout;
 
 export const SETTING_NAMES = Object.keys(SETTINGS) as readonly SettingName[];
+
+/**
+ * The settings that must be the same on all servers that read them. Otherwise the cluster behaves differently after a
+ * failover. A server whose `msn`, `shards` or `levels` differs does not start, and a different `archive` is a problem
+ * of its own.
+ */
+export const SHARED_SETTINGS: readonly SettingName[] = [
+  "copies",
+  "healAfterMs",
+  "minInSync",
+  "lagMsMax",
+  "stragglers",
+  "waitForCopiesMs",
+  "keyBytesMax",
+  "valueBytesMax",
+  "searchApproximate",
+  "archiveKeep",
+  "archiveEvery",
+  "sentinelName",
+];
 
 /**
  * A rule between settings: `larger` must be at least `least(config)`. `formula` says the same in words, with the

@@ -182,6 +182,7 @@ export function ringFromMessage(message: RingMessage): Ring {
     following,
     keyspaceEvents,
     databases,
+    tls,
     replicas: _,
     ...others
   } = message;
@@ -221,6 +222,7 @@ export function ringFromMessage(message: RingMessage): Ring {
     ...following && { following },
     ...keyspaceEvents !== undefined && { keyspaceEvents },
     ...databases !== undefined && { databases },
+    ...tls && { tls },
   };
   checkRing(ring);
   return ring;

@@ -10,7 +10,7 @@ import {
   SHARDS_MAX,
   SINGLE_SLOT,
 } from "../platform/limits.ts";
-import type { LoginHistory, Passwords, User } from "../../proto/gen/kv/v1/ring.ts";
+import type { LoginHistory, Passwords, TlsState, User } from "../../proto/gen/kv/v1/ring.ts";
 import type { Archiving, FinalExport, Following, Loading, Maxmemory } from "../../proto/gen/kv/v1/ring.ts";
 
 /**
@@ -18,9 +18,9 @@ import type { Archiving, FinalExport, Following, Loading, Maxmemory } from "../.
  * versions cannot understand gets a new level, and is used only once the ring has reached it. That makes rolling
  * upgrades possible.
  */
-export const LEVEL = 8;
+export const LEVEL = 9;
 /** The level that a cluster reaches by itself, once all its nodes support it. */
-export const AUTOMATIC_LEVEL = 8;
+export const AUTOMATIC_LEVEL = 9;
 /** From this level on, a ring may have `versionsAbove`, and a log may skip LSNs. */
 export const SKIPPING_LEVEL = 2;
 /**
@@ -144,6 +144,8 @@ export const FINAL_EXPORT_LEVEL = 7;
 export const FINISHED_EXPORT_LEVEL = 8;
 /** A cluster of shards is founded at this level or above. Older servers and clients refuse its ring. */
 export const SHARDS_LEVEL = 7;
+/** From this level on, a ring may record how far the cluster has turned TLS on. */
+export const TLS_LEVEL = 9;
 
 export interface Ring {
   /** The ring's version, which increases with every write. */
@@ -181,6 +183,8 @@ export interface Ring {
   readonly maxmemory?: Maxmemory;
   /** Redis' `notify-keyspace-events`. The field is absent until it is first set. */
   readonly keyspaceEvents?: string;
+  /** How far the cluster has turned TLS on. See `tls.ts`. */
+  readonly tls?: TlsState | undefined;
   /** The number of Redis databases, if it is above 16. It never decreases. See `databases.ts`. */
   readonly databases?: number | undefined;
   /** The Redis of which the cluster is a replica, while it is one. */

@@ -196,7 +196,8 @@ export class Channel {
   }
 }
 
-function connectTo(address: Address, certificates: ClientCertificates | undefined): Socket {
+/** Opens a socket to a server of kv, with TLS if there are certificates. */
+export function connectTo(address: Address, certificates: ClientCertificates | undefined): Socket {
   // A name may have an IPv4 and an IPv6 address, and the server may listen on either.
   const to = { ...splitAddress(address), autoSelectFamily: true };
   if (certificates === undefined) return net.connect(to).setNoDelay();

@@ -6,6 +6,7 @@ import type { Address, Cancel, Incoming, Method, Outgoing, Transport } from "../
 import { Channel } from "./channel.ts";
 import { asKvError, cannotHandle, transportClosed } from "./errors.ts";
 import { asBuffer, asBytes, encodeMessage, kv, OPEN_TIMEOUT_MS } from "./messages.ts";
+import { type Calls, MixedCalls, probeTls } from "./mixed_calls.ts";
 import type { CallerOptions } from "./options.ts";
 import type { Wire } from "./wire.ts";
 
@@ -19,7 +20,7 @@ const FORWARDED_PATHS: ReadonlySet<string> = new Set(
 
 /** A transport that only makes calls. */
 export function clientTransport(options: CallerOptions): Transport {
-  const client = new RpcClient(options);
+  const client = callerOf(options);
   return {
     call: (to, method, request, timeoutMs) => client.call(to, method, request, timeoutMs),
     stream: (to, method, replies) => client.stream(to, method, replies),
@@ -29,6 +30,19 @@ export function clientTransport(options: CallerOptions): Transport {
       options.certificates?.close();
     },
   };
+}
+
+function callerOf(options: CallerOptions): Calls {
+  const { certificates, token, plainToken = token } = options;
+  const own = new RpcClient(options);
+  if (certificates?.transition === undefined || certificates.transition.hasEnded) return own;
+  const plain = new RpcClient({ ...options, certificates: undefined, token: plainToken });
+  return new MixedCalls(
+    own,
+    plain,
+    certificates.transition,
+    (to) => probeTls(to, certificates, options.clock),
+  );
 }
 
 /** Keeps the channels to all servers. */

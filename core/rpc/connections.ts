@@ -8,6 +8,7 @@ import { Frame } from "./frames.ts";
 import { Handshakes } from "./handshakes.ts";
 import { BACKLOG, isAdmitted, keepAccepting } from "./listening.ts";
 import type { TransportOptions } from "./options.ts";
+import { PlainSockets } from "./plain_sockets.ts";
 
 /** A stopping server waits this long for its running calls. */
 export const DRAIN_TIMEOUT_MS = 1000;
@@ -50,11 +51,12 @@ export async function acceptConnections(
     });
   };
   const handshakes = certificates && new Handshakes(certificates, { clock, log }, enter);
+  const plain = new PlainSockets(certificates, ({ isOpen }) => isOpen);
   const listener = createTcpServer((socket) => {
     if (!isAdmitted(socket, "other")) return;
     socket.setNoDelay();
     if (handshakes === undefined) enter(socket);
-    else handshakes.add(socket);
+    else handshakes.add(socket, plain.entrance(enter));
   });
   const bound = await listenAt(listener, address);
   const stopWatching = keepAccepting(listener, log);
@@ -64,6 +66,7 @@ export async function acceptConnections(
       stopWatching();
       listener.close();
       handshakes?.close();
+      plain.close();
     },
     close: () => closeAll(sockets, clock),
   };

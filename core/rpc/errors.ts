@@ -210,6 +210,8 @@ type Mismatch = "tls" | "port";
 const NEVER_CONNECTED = "No connection established";
 /** A failure of the attempt to connect, after which what an earlier connection has met no longer counts. */
 const NOTHING_LISTENS = /Last error:.*\b(connect E[A-Z]+|ENOTFOUND|EAI_AGAIN)\b/;
+/** The error of a handshake that the server has answered in another protocol. */
+export const LACKS_TLS = /wrong version number/;
 const TRY_DEFAULT = `try ${PORTS.node}`;
 const HTTP_PORT = `that is an HTTP port, such as the console's; ${TRY_DEFAULT}`;
 const USES_TLS = "it closes the connection because it uses TLS: set KV_TLS to your certificate directory";
@@ -218,7 +220,7 @@ const USES_TLS = "it closes the connection because it uses TLS: set KV_TLS to yo
 const ABSENCES: readonly (readonly [pattern: RegExp, words: string, kind?: Mismatch])[] = [
   [/ECONNREFUSED|Connection refused/, "connection refused"],
   [/ENOTFOUND|EAI_AGAIN|Name resolution failed|failed to lookup address/, "unknown host"],
-  [/wrong version number/, "the server does not use TLS: leave out --tls and KV_TLS", "tls"],
+  [LACKS_TLS, "the server does not use TLS: leave out --tls and KV_TLS", "tls"],
   [/altnames/, "its certificate is not a server certificate", "tls"],
   [/certificate/i, "its certificate is not signed by the CA in ca.crt", "tls"],
   [/no.?application.?protocol/i, HTTP_PORT, "port"],

@@ -1,6 +1,7 @@
 /** TLS handshakes of incoming connections, with limits on their number and duration. */
 
 import type { Socket } from "node:net";
+import process from "node:process";
 import tls, { type TLSSocket } from "node:tls";
 import type { Pems, ServerCertificates } from "../platform/certificates.ts";
 import { problemOfClient, VERSION_1_ADVICE } from "../platform/certificates/verification.ts";
@@ -21,6 +22,9 @@ const BUSY_MAX = 32;
 const BUSY_MS = 250;
 /** The least time between two log lines about failed handshakes. A rejected client reconnects ten times per second. */
 const LOG_PERIOD_MS = 60_000;
+
+/** The first byte of every TLS connection: the type of a handshake record. No protocol of kv's ports begins with it. */
+const HANDSHAKE_RECORD = 0x16;
 
 /** What a port asks of its clients. */
 export interface TlsPolicy extends Pick<tls.TlsOptions, "minVersion" | "maxVersion" | "ALPNProtocols"> {
@@ -72,6 +76,8 @@ const KV_LIMITS: HandshakeLimits = {
 interface Handshake {
   readonly socket: Socket;
   readonly acceptedMs: number;
+  /** Takes the connection if its client does not speak TLS. Without it, the handshake then fails. */
+  readonly plain: ((socket: Socket) => void) | undefined;
   /** Whether the client has sent nothing yet. */
   isSilent: boolean;
   /** Cancels the connection's timeout. It has none while it waits for its turn, which is not the client's fault. */
@@ -114,7 +120,8 @@ export class Handshakes {
     );
   }
 
-  add(socket: Socket): void {
+  /** Takes a new connection. `plain` gets it, with its input unread, if its first byte begins no handshake. */
+  add(socket: Socket, plain?: (socket: Socket) => void): void {
     const { remoteAddress: host, remotePort: port } = socket;
     if (host === undefined || port === undefined) return void socket.destroy(); // already disconnected
     const others = this.#pending.get(host) ?? new Map<number, Handshake>();
@@ -129,6 +136,7 @@ export class Handshakes {
     const handshake: Handshake = {
       socket,
       acceptedMs: clock.monotonicMs(),
+      plain,
       isSilent: true,
       cancelTimeout: silentMs === undefined ? undefined : clock.after(silentMs, () => socket.destroy()),
       release: undefined,
@@ -151,6 +159,12 @@ export class Handshakes {
   #enqueue(host: string, handshake: Handshake): void {
     // The client has hung up without a word, as a probe of the port does.
     if (handshake.socket.readableLength === 0) return void handshake.socket.destroy();
+    const { socket, plain } = handshake;
+    if (plain !== undefined && firstByteOf(socket) !== HANDSHAKE_RECORD) {
+      this.#ended(host, socket.remotePort);
+      // By then the socket has noticed that nobody waits for `readable`, so it flows and pauses as a new one does.
+      return process.nextTick(() => socket.destroyed || plain(socket));
+    }
     handshake.isSilent = false;
     handshake.cancelTimeout?.();
     handshake.cancelTimeout = undefined;
@@ -255,6 +269,12 @@ export class Handshakes {
     this.#loggedMs = nowMs;
     this.world.log("warn", "TLS handshake failed; suppressing this message for 60 s", { reason });
   }
+}
+
+function firstByteOf(socket: Socket): number | undefined {
+  const input: Buffer = socket.read(socket.readableLength);
+  socket.unshift(input);
+  return input[0];
 }
 
 /**

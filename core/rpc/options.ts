@@ -28,6 +28,8 @@ export interface TransportOptions extends Pick<World, "clock" | "log"> {
   readonly certificates?: Certificates | undefined;
   /** The token that authenticates a caller without a certificate. */
   readonly token?: Token;
+  /** The token for a server without TLS during the transition to TLS, if `token` must not be sent in clear. */
+  readonly plainToken?: Token;
   /** Whether the server's `Access` checks tokens. A caller then has no rights by default, even without TLS. */
   readonly checksTokens?: boolean;
   /** Whether to use direct streams where a method has them. With false, all streams go by gRPC. */

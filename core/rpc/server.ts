@@ -52,6 +52,7 @@ import { http2Entrance } from "./http2_server.ts";
 import { LocalStream } from "./local_stream.ts";
 import { asBuffer, asBytes, encodeMessage, kv } from "./messages.ts";
 import { channelOptions, SLOW_KEEPALIVE, type TransportOptions } from "./options.ts";
+import { isEncrypted } from "./plain_sockets.ts";
 import {
   decodeRequest,
   ENDED,
@@ -63,6 +64,7 @@ import {
   type StreamHooks,
 } from "./server_stream.ts";
 import { cluster } from "./server_messages.ts";
+import { PLAIN_HEADER } from "./session_guard.ts";
 import type { ServerWire } from "./wire.ts";
 import { DEFAULT_USER, parseActingToken, parseLoaderToken, trustedClaims } from "../platform/password.ts";
 import type { LineCall, LineReply } from "../../proto/gen/kv/v1/cluster.ts";
@@ -345,13 +347,13 @@ export class RpcServer implements Services {
   }
 
   #serveDirect(socket: Socket): void {
-    const { clock, certificates } = this.options;
-    const wire = new DirectServer(socket, clock, (path, token) => {
+    const isPlain = !isEncrypted(socket);
+    const wire = new DirectServer(socket, this.options.clock, (path, token) => {
       // Other methods are direct only for `CliTransport`, which has no TLS.
-      const begin = certificates === undefined || DIRECT_PATHS.has(path) ? this.#direct.get(path) : undefined;
+      const begin = isPlain || DIRECT_PATHS.has(path) ? this.#direct.get(path) : undefined;
       const { localAddress: host = "", localPort: port = 0, remoteAddress, remotePort } = socket;
       if (begin === undefined) return wire.cancel(unknownMethod(joinAddress({ host, port })));
-      const claims = this.#claimsWith(token, () => trustedCertificate(socket as TLSSocket));
+      const claims = this.#claimsWith(token, () => trustedCertificate(socket as TLSSocket), isPlain);
       begin(wire, { connection: `${remoteAddress}:${remotePort}`, claims });
     });
   }
@@ -374,16 +376,21 @@ export class RpcServer implements Services {
     return this.#claimsWith(
       bearerToken(authorization.toString()),
       () => call.getAuthContext().sslPeerCertificate,
+      call.metadata.get(PLAIN_HEADER).length > 0,
     );
   }
 
-  #claimsWith(shown: string | undefined, certificate: () => PeerCertificate): Claims {
+  #claimsWith(shown: string | undefined, certificate: () => PeerCertificate, isPlain = false): Claims {
     const { loader, own: token } = parseLoaderToken(shown);
     const { certificates, checksTokens } = this.options;
-    if (certificates !== undefined || checksTokens) {
-      return { ...identityOf(certificates && certificate()), token, loader };
+    if (certificates !== undefined && !isPlain) {
+      const identity = identityOf(certificate());
+      // In the transition to TLS, a front end shows the server certificate, and names the user for whom it acts.
+      const actsAs = identity.isMember ? parseActingToken(token)?.name : undefined;
+      return { ...identity, token, loader, ...actsAs !== undefined && { actsAs } };
     }
-    return { ...trustedClaims(token), loader };
+    const claims = checksTokens ? { ...identityOf(undefined), token } : trustedClaims(token);
+    return { ...claims, loader, ...certificates && { isPlain } };
   }
 
   /**
@@ -392,14 +399,15 @@ export class RpcServer implements Services {
    */
   #actorOf({ connection: client, claims }: Origin, { name }: Caller): Actor {
     const actsAs = parseActingToken(claims.token)?.name;
-    const isServer = this.options.certificates !== undefined ||
+    const isServer = (this.options.certificates !== undefined && !claims.isPlain) ||
       this.access.credentials?.isMachine(claims.token);
     const nameless = isServer ? "(server)" : DEFAULT_USER;
     return { user: name || (actsAs ?? nameless), client, via: actsAs === undefined ? "kv" : "front-end" };
   }
 
   #isTrusted(claims: Claims): boolean {
-    return claims.isMember || this.access.credentials?.trusts(claims.token) === true;
+    const hasTls = this.options.certificates !== undefined && !claims.isPlain;
+    return claims.isMember || this.access.credentials?.trusts(claims.token, "keys", hasTls) === true;
   }
 
   #isUser(authorization: string): boolean {

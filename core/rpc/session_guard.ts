@@ -14,6 +14,7 @@ import { CONNECTION_STREAMS_MAX } from "./admission.ts";
 import { trackGrpcBuffers } from "./buffers.ts";
 import { Status } from "./errors.ts";
 import { health } from "./server_messages.ts";
+import { isEncrypted } from "./plain_sockets.ts";
 
 /**
  * The unary calls that a connection may have in flight. The server announces the limit (SETTINGS_MAX_CONCURRENT_STREAMS),
@@ -51,6 +52,12 @@ const PUBLIC_REQUEST_BYTES_MAX = 128 << 10;
 const TIMEOUT_HOURS_MAX = 576;
 const HOUR_MS = 3_600_000;
 const UNIT_MS: Readonly<Record<string, number>> = { H: HOUR_MS, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 };
+
+/**
+ * The header that marks a call on a connection without TLS. The server sets it, whatever the client has sent. grpc-js
+ * does not tell such a connection from one without a client certificate.
+ */
+export const PLAIN_HEADER = "kv-plain";
 
 /** The functions with which the RPC server tells the HTTP/2 limits what kind of caller and method a stream has. */
 export interface StreamClassifier {
@@ -116,6 +123,8 @@ export class SessionGuard {
     this.#open++;
     this.#lastStreamId = stream.id ?? this.#lastStreamId;
     stream.once("close", () => this.#closed(stream));
+    if (isEncrypted(this.socket)) delete headers[PLAIN_HEADER];
+    else headers[PLAIN_HEADER] = "1";
     const path = headers[":path"] ?? "";
     trackGrpcBuffers(stream, PUBLIC_PATHS.has(path) ? PUBLIC_REQUEST_BYTES_MAX : Infinity);
     this.timeoutMs = timeoutOf(headers);

@@ -13,6 +13,7 @@ import { Handshakes, type TlsPolicy } from "./handshakes.ts";
 import { isAdmitted, keepAccepting } from "./listening.ts";
 import type { TransportOptions } from "./options.ts";
 import { PacedInput } from "./paced_input.ts";
+import { isEncrypted, PlainSockets } from "./plain_sockets.ts";
 
 /** The idle time before TCP keepalive probes, which find peers whose machine has gone. */
 export const KEEPALIVE_MS = 60_000;
@@ -78,7 +79,7 @@ async function listen(
     const remote = isSocketFile(address)
       ? `${address}:0`
       : addressOf(socket.remoteAddress, socket.remotePort);
-    const stream = new TcpStream(socket, clock, remote, certificates !== undefined);
+    const stream = new TcpStream(socket, clock, remote, isEncrypted(socket));
     const arrivedAfterMs = certificates ? beforeHandshake.get(remote) ?? -Infinity : marker.drainedMs;
     stream.isNewerThan = (ms) => {
       marker.sendAfter(ms, socket);
@@ -91,6 +92,7 @@ async function listen(
   const { handshakesMax: perHostMax = () => Infinity } = options;
   const limits = { perHostMax, silentMs: undefined, timeoutMs: HANDSHAKE_MS };
   const handshakes = certificates && new Handshakes(certificates, { clock, log }, enter, tls, limits);
+  const plain = new PlainSockets(certificates, ({ hasPlainClients }) => hasPlainClients);
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     if (marker.takes(socket)) return void socket.destroy();
     if (!isAdmitted(socket, "redis", handshakes === undefined ? refusal : undefined)) return;
@@ -100,7 +102,7 @@ async function listen(
     const remote = addressOf(socket.remoteAddress, socket.remotePort);
     beforeHandshake.set(remote, marker.drainedMs);
     socket.once("close", () => beforeHandshake.delete(remote));
-    handshakes.add(socket);
+    handshakes.add(socket, plain.entrance(enter));
   });
   const bound = await listenAt(server, address, backlog);
   const stopWatching = keepAccepting(server, log);
@@ -111,6 +113,7 @@ async function listen(
       marker.close();
       server.close();
       handshakes?.close();
+      plain.close();
       const closed = [...open.keys()].map((socket) => new Promise((done) => socket.once("close", done)));
       for (const stream of open.values()) stream.end();
       const cancel = clock.after(DRAIN_TIMEOUT_MS, () => open.forEach((stream) => stream.destroy()));

@@ -14,11 +14,12 @@ import { DrainedError, MemberFiles } from "../membership/member_files.ts";
 import { Peer } from "../membership/peer.ts";
 import type { Config } from "../platform/config.ts";
 import { KvError } from "../platform/errors.ts";
-import type { Address, World } from "../platform/ports.ts";
+import type { Address } from "../platform/ports.ts";
 import { SETTINGS } from "../platform/settings.ts";
+import type { TlsWorld } from "../platform/tls_transition.ts";
 
 interface JoinOptions {
-  readonly world: World;
+  readonly world: TlsWorld;
   readonly config: Config;
   readonly directory: string;
   readonly credentials: Credentials;
@@ -62,7 +63,7 @@ export async function joinPeers(options: PeersOptions, started: Started): Promis
   });
   started.add(() => peer.stop());
   await peer.check();
-  return { coordinator: peer.coordinator, peer, rotateSecret: (call) => peer.rotateSecret(call) };
+  return { coordinator: peer.coordinator, peer, rotateSecret: (...args) => peer.rotateSecret(...args) };
 }
 
 /** Joins a cluster whose machines use the operator's ZooKeeper ensemble. */

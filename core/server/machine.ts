@@ -24,7 +24,8 @@ export interface Coordination {
   readonly peer?: Peer;
   /** The former membership of a lone server that still listens where it did as a member. */
   readonly former?: FormerMember;
-  readonly rotateSecret?: (call: Call) => Promise<void>;
+  /** Replaces the machines' secret. `tlsEndId` is given if that is for the end of a transition to TLS. */
+  readonly rotateSecret?: (call: Call, tlsEndId?: string) => Promise<void>;
 }
 
 export interface Listening {

@@ -9,6 +9,7 @@ import { PsyncReplica, type Upstream } from "./replica.ts";
 import { Started } from "./started.ts";
 import type { DeclaredUsers } from "./users.ts";
 import type { Credentials } from "../cluster/credentials.ts";
+import { SECRET_BYTES } from "../cluster/secrets.ts";
 import type { ArchiverHost, HostedArchiver } from "../master/archiving.ts";
 import { Master } from "../master/master.ts";
 import { DrainedError, MemberFiles } from "../membership/member_files.ts";
@@ -19,6 +20,9 @@ import type { Config } from "../platform/config.ts";
 import type { Address, Disk, World } from "../platform/ports.ts";
 import type { SetMaxmemoryRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type { Announcement, Launch } from "../../proto/gen/kv/v1/kv.ts";
+
+/** How long one attempt to renew the machines' secret may take. */
+const RENEWAL_MS = 60_000;
 
 type ArchiverFactory = (host: ArchiverHost) => HostedArchiver;
 
@@ -35,6 +39,8 @@ export interface ServerOptions<W extends World> {
   readonly announcedAddress: Address | undefined;
   /** The memory of the host, which other servers may share. */
   readonly hostMemoryBytes?: number;
+  /** The Kubernetes pod in which the server runs. */
+  readonly pod?: Launch["pod"];
 
   readonly disk: Disk;
   /** Creates the ports of one part of the server, whose name appears in the log. */
@@ -168,6 +174,7 @@ export class Server<W extends World> {
       ...machine.master,
       isBesideOwner: () => node.ownsAll,
       isBesideStraggler: () => node.isStraggler,
+      renewSecret: (endId) => this.#renewSecret(world, coordination, endId),
       policy: isAlone ? undefined : { hasVoters: peer !== undefined },
     });
     for (const part of [master, node]) {
@@ -180,6 +187,16 @@ export class Server<W extends World> {
     if (isAlone) started.add(() => master.stop());
     else started.add(() => master.stopArchiver());
     return node;
+  }
+
+  /** Replaces the machines' secret, or the operator's password of a lone server, at the end of a transition to TLS. */
+  async #renewSecret({ clock, random }: World, { rotateSecret }: Coordination, endId: string): Promise<void> {
+    const untilMs = clock.monotonicMs() + RENEWAL_MS;
+    const call = { timeLeftMs: () => Math.max(0, untilMs - clock.monotonicMs()) };
+    if (rotateSecret !== undefined) return await rotateSecret(call, endId);
+    const { secrets } = this.options.credentials;
+    secrets.adopt(random.bytes(SECRET_BYTES).toHex());
+    secrets.retireFormer();
   }
 
   #newNode(world: World, coordination: Coordination, master: () => Address): DataNode {
@@ -244,6 +261,7 @@ export class Server<W extends World> {
       isRedisOpen: port.isOpen,
       sentinelName: config.sentinelName,
       hostMemoryBytes: this.options.hostMemoryBytes,
+      pod: this.options.pod,
     };
   }
 }

@@ -60,6 +60,11 @@ const RECONFIGURABLE: Properties = {
   "learner.closeSocketAsync": true,
 };
 
+/** The property with which a leader without TLS can make the ACLs for the clients of a follower that has it. */
+const KNOWS_CERTIFICATES: Properties = {
+  "authProvider.x509": "org.apache.zookeeper.server.auth.X509AuthenticationProvider",
+};
+
 /** The path of ZooKeeper's snapshots and log, relative to its directory. */
 const DATA_PATH = "data/version-2";
 /** The timeout of a trial start of ZooKeeper. On an overloaded machine, Java is very slow to start. */
@@ -82,7 +87,11 @@ interface Prepared {
    * The login for ZooKeeper's latest start. It is undefined with TLS, and in an ensemble of release 0.4 without a
    * password.
    */
-  readonly login: { current: string | undefined };
+  readonly login: {
+    current: string | undefined;
+    /** Whether that start was without TLS. In the transition to TLS, ZooKeeper gets it only at the end. */
+    isPlain: boolean;
+  };
   readonly listensEverywhere: boolean;
 }
 
@@ -117,11 +126,11 @@ export class JavaZooKeeper implements LocalZooKeeper {
     const member = ensembleMemberOf({ id: 0, address: addressBeside(peers.self, "node") });
     await awaitFreePorts(peers.listenHost, member.ports, world.clock);
     const own = { ...member, host: peers.listenHost === member.host ? member.host : "127.0.0.1" };
-    const login: Prepared["login"] = { current: undefined };
+    const login: Prepared["login"] = { current: undefined, isPlain: false };
     const coordinator = await zookeeper(
       { ...config, zk: [clientAddressOf(own)] },
       world,
-      () => login.current,
+      { login: () => login.current, isPlain: () => login.isPlain },
     );
     const listensEverywhere = await mustListenEverywhere(plan, peers);
     return new JavaZooKeeper(plan, peers, world, { command, coordinator, own, login, listensEverywhere });
@@ -161,7 +170,8 @@ export class JavaZooKeeper implements LocalZooKeeper {
     if (!this.hasData()) rmSync(this.#directory, { recursive: true, force: true });
     this.#lists.forget();
     const secret = certificate === undefined ? tokenOfPassword(plan.password) : secretOf(certificate);
-    login.current = certificates === undefined && secret !== undefined ? `kv:${secret}` : undefined;
+    login.isPlain = certificates === undefined || certificates.transition?.hasEnded === false;
+    login.current = login.isPlain && secret !== undefined ? `kv:${secret}` : undefined;
     this.#certificate = certificate;
     this.#process = this.#run(this.#directory, setup);
   }
@@ -203,7 +213,8 @@ export class JavaZooKeeper implements LocalZooKeeper {
   }
 
   #run(directory: string, { id, list, certificate, isFounder }: Setup): JavaProcess {
-    const { plan, world: { certificates, log }, prepared: { command, own, login, listensEverywhere } } = this;
+    const { plan, world: { log }, prepared: { command, own, login, listensEverywhere } } = this;
+    const certificates = login.isPlain ? undefined : this.world.certificates;
     const isSaved = list.version > 0;
     const local = {
       ...own,
@@ -215,6 +226,7 @@ export class JavaZooKeeper implements LocalZooKeeper {
     const path = writeConfiguration(local, isSaved ? [] : list.voters.map(ensembleMemberOf), {
       ...TIMING,
       ...superuser(certificates?.subject, login.current),
+      ...this.world.certificates && KNOWS_CERTIFICATES,
       ...certificate && RECONFIGURABLE,
       ...isSaved && { dynamicConfigFile: this.#lists.pathOf(list.version) },
       "quorumListenOnAllIPs": listensEverywhere,
@@ -281,6 +293,7 @@ export class JavaZooKeeper implements LocalZooKeeper {
       ...this.world,
       sessionTimeoutMs: this.plan.config.sessionTimeoutMs,
       login: () => login.current,
+      isPlain: () => login.isPlain,
     };
     return reconfigure(options, clientAddressOf(own), voters.map(lineOf), version);
   }

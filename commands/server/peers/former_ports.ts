@@ -3,6 +3,7 @@
 import { connect, createServer, type Socket } from "node:net";
 import { portBeside } from "../../../core/platform/server_ports.ts";
 import type { Plan } from "../plan.ts";
+import { mayBePlain } from "../../process/transition.ts";
 import { boundHost } from "../../../core/frontend/config/values.ts";
 import { isLoopback, joinAddress, splitAddress } from "../../../core/platform/address.ts";
 import type { Address, Cancel } from "../../../core/platform/ports.ts";
@@ -25,7 +26,7 @@ export function formerPorts(plan: Plan, former: Address): Pick<Machine, "node" |
   const listenHost = hosts.includes(host) ? host : hosts.find((each) => WILDCARD.test(each));
   if (listenHost === undefined) return `--bind does not name ${host}`;
   const isExposed = !isLoopback(joinAddress({ host: listenHost, port }));
-  if (isExposed && config.tls === "off" && !flags.boolean("insecure")) {
+  if (isExposed && mayBePlain(config) && !flags.boolean("insecure")) {
     return "that needs --tls or --insecure";
   }
   const masterPort = portBeside(redisPort, "master");

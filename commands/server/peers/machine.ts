@@ -6,10 +6,13 @@ import { JavaZooKeeper } from "./ensemble.ts";
 import { memoryWarning } from "./memory.ts";
 import { checkFounding } from "../founding.ts";
 import { portBeside } from "../../../core/platform/server_ports.ts";
+import { ownPod } from "../pod.ts";
+import { helmUpgrade } from "../../../core/health/pods.ts";
 import type { Plan } from "../plan.ts";
 import type { Coordination, Machine } from "../../../core/server/machine.ts";
 import type { Started } from "../../../core/server/started.ts";
 import { refuseTyped, UsageError } from "../../framework/command.ts";
+import { mayBePlain, unprotectedAdvice } from "../../process/transition.ts";
 import { realWorld, zookeeper } from "../../process/world.ts";
 import { boundHost } from "../../../core/frontend/config/values.ts";
 import { VOTERS_MIN } from "../../../core/membership/voters.ts";
@@ -44,11 +47,11 @@ export function peerMachine(plan: Plan): Machine {
   const exposed = [...peers.all, joinAddress({ host: peers.listenHost, port })].find((each) =>
     !isLoopback(each)
   );
-  if (exposed !== undefined && config.tls === "off" && !flags.boolean("insecure")) {
+  if (exposed !== undefined && mayBePlain(config) && !flags.boolean("insecure")) {
     throw new KvError(
       "refused",
       `${exposed} is on a network, and connections between machines need TLS. ` +
-        "Create certificates with kv cert and pass their directory to --tls, or do without by --insecure",
+        unprotectedAdvice(config, "do without by"),
     );
   }
   if (hasOwnEnsemble(plan)) leaveRoomForJava(plan);
@@ -95,6 +98,13 @@ function peersOf(plan: Plan): Peers {
     : [addressOf(advertised)];
   const all = [...new Set(addressEntries(flags.text("peers") ?? own[0] ?? "").map(addressOf))];
   const self = own.find((address) => all.includes(address));
+  const pod = ownPod();
+  if (self === undefined && pod !== undefined) {
+    const what = `the pod ${pod.name} is not among the ${all.length} of --peers`;
+    throw new UsageError(
+      `${what}. Add pods not with kubectl scale, but with ${helmUpgrade(pod, "replicas=N")}`,
+    );
+  }
   if (self === undefined) {
     throw new UsageError(
       `which of the machines is this one? Give --bind or --advertise its host, as --peers has it with port ${port}`,

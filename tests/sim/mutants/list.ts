@@ -62,6 +62,7 @@ import { OVERLOAD_MUTANTS } from "./overload.ts";
 import { SECRET_MUTANTS } from "./secrets.ts";
 import { SHORTAGE_MUTANTS } from "./shortages.ts";
 import { TLS_MUTANTS } from "./tls.ts";
+import { TLS_TRANSITION_MUTANTS } from "./tls_transition.ts";
 import { CONNECTION_MUTANTS } from "./connections.ts";
 import { VECTOR_MUTANTS } from "./vectors.ts";
 import { VERDICT_MUTANTS } from "./verdict.ts";
@@ -122,6 +123,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ROW_MUTANTS,
   ...FOLLOWING_MUTANTS,
   ...TLS_MUTANTS,
+  ...TLS_TRANSITION_MUTANTS,
   ...CONNECTION_MUTANTS,
   ...CLIENT_MUTANTS,
   ...SHORTAGE_MUTANTS,

@@ -95,6 +95,8 @@ export class FakeClient implements Client {
       return await this.ring();
     },
     rotateSecret: () => Promise.resolve(),
+    requireTls: () => this.ring(),
+    settings: () => Promise.resolve({ values: [] }),
     changeUser: async (request) => {
       const users = withUserChange((await this.ring()).users ?? [], request);
       if (typeof users === "string") throw new KvError("refused", users);

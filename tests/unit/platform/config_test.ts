@@ -53,7 +53,7 @@ Deno.test("config: every default is within its own bounds, and survives as a fla
     SETTING_NAMES.map((name) => [flagName(name), [SETTINGS[name].default].flat().join(",")]),
   );
   // The switch --tls of kv up makes the certificates as well.
-  assertEquals(Object.keys(flags).filter((name) => name !== "tls"), settingFlags("up"));
+  assertEquals(Object.keys(flags).filter((name) => !name.startsWith("tls")), settingFlags("up"));
   assertEquals(parseConfig("msn: 13\nlevels: 3\n", "cfg.yaml", flags), defaultConfig());
 });
 
@@ -328,7 +328,7 @@ Deno.test("config: every setting is described, has a plain name, and no line is 
   for (const name of SETTING_NAMES) {
     const { about, form, commands }: Setting<unknown> = SETTINGS[name];
     assert(
-      /^[A-Z].*\.$/.test(about) && form.length > 0 && commands.includes("up") !== (name === "tls"),
+      /^[A-Z].*\.$/.test(about) && form.length > 0 && commands.includes("up") !== name.startsWith("tls"),
       name,
     );
     assert(/^[a-z][A-Za-z]*$/.test(name), name);

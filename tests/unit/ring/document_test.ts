@@ -233,8 +233,8 @@ const SPOILS: [string, (draft: Draft) => unknown, string][] = [
   ["a version above 2^53", (d) => d.version = 2 ** 53, "version 9007199254740992"],
   [
     "a higher level",
-    (d) => d.level = 9,
-    `the cluster has level 9, and this version of kv knows ${LEVEL}: start a newer one`,
+    (d) => d.level = LEVEL + 1,
+    `the cluster has level ${LEVEL + 1}, and this version of kv knows ${LEVEL}: start a newer one`,
   ],
   ["no cluster", (d) => delete d.clusterId, "clusterId is empty"],
   ["no nonce", (d) => d.nonce = "", "nonce is empty"],

@@ -6,6 +6,7 @@
 
 /* eslint-disable */
 import * as _m0 from "../../../wire.ts";
+import { ServerSettings } from "./kv.ts";
 import { Following, NodeRef, Password, PastUser, Ring, Rule, SavedLogins, User } from "./ring.ts";
 
 export interface ConfirmRingRequest {
@@ -159,6 +160,12 @@ export interface RotateSecretRequest {
 }
 
 export interface RotateSecretReply {
+}
+
+export interface RequireTlsRequest {
+}
+
+export interface SettingsRequest {
 }
 
 export interface UserEdits {
@@ -1323,6 +1330,54 @@ export const RotateSecretReply = {
   },
 };
 
+function createBaseRequireTlsRequest(): RequireTlsRequest {
+  return {};
+}
+
+export const RequireTlsRequest = {
+  encode(_: RequireTlsRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: RequireTlsRequest): RequireTlsRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRequireTlsRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseSettingsRequest(): SettingsRequest {
+  return {};
+}
+
+export const SettingsRequest = {
+  encode(_: SettingsRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SettingsRequest): SettingsRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSettingsRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
 function createBaseUserEdits(): UserEdits {
   return { edits: [] };
 }
@@ -2111,6 +2166,24 @@ export const AdminDefinition = {
       requestType: RotateSecretRequest,
       requestStream: false,
       responseType: RotateSecretReply,
+      responseStream: false,
+      options: {},
+    },
+    /** To the active master, with TLS: end the transition to TLS. Replies with the ring in which the end has begun. */
+    requireTls: {
+      name: "RequireTls",
+      requestType: RequireTlsRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {},
+    },
+    /** To any server: the settings with which it runs. */
+    settings: {
+      name: "Settings",
+      requestType: SettingsRequest,
+      requestStream: false,
+      responseType: ServerSettings,
       responseStream: false,
       options: {},
     },

@@ -812,7 +812,37 @@ export interface StatusReply {
     | Launch
     | undefined;
   /** Absent if all search indexes of the node are ready and leave out nothing, and in 0.7. */
-  indexes?: IndexesStatus | undefined;
+  indexes?:
+    | IndexesStatus
+    | undefined;
+  /**
+   * Whom the server accepts without TLS. "off": it has no TLS. "transition": every caller. "clients": only Redis
+   * clients. "only": nobody. Release 0.8 does not send it.
+   */
+  tls?:
+    | string
+    | undefined;
+  /** Its values of the settings that must be the same on all servers. Release 0.8 does not send it. */
+  sharedSettings?: ServerSettings | undefined;
+}
+
+export interface ServerSettings {
+  values: SettingValue[];
+}
+
+export interface SettingValue {
+  /** As in cfg.yaml. */
+  name: string;
+  /** As in a flag. */
+  value: string;
+}
+
+/** The Kubernetes pod in which a server runs. */
+export interface Pod {
+  name: string;
+  /** Empty if it is not known, as is `helm_release`. */
+  namespace: string;
+  helmRelease: string;
 }
 
 /** How a node was started. The status fits its rows and its advice to that. */
@@ -830,6 +860,7 @@ export interface Launch {
   sentinelName: string;
   /** The memory of the whole host, whatever limits its containers have. Release 0.7 does not send it. */
   hostMemoryBytes?: number | undefined;
+  pod?: Pod | undefined;
 }
 
 /** How clients reach a node's front end. The other front ends pass this on to Sentinel and cluster clients. */
@@ -4617,6 +4648,8 @@ function createBaseStatusReply(): StatusReply {
     wallMs: undefined,
     launch: undefined,
     indexes: undefined,
+    tls: undefined,
+    sharedSettings: undefined,
   };
 }
 
@@ -4749,6 +4782,12 @@ export const StatusReply = {
     }
     if (message.indexes !== undefined) {
       IndexesStatus.encode(message.indexes, writer.uint32(874).fork()).ldelim();
+    }
+    if (message.tls !== undefined) {
+      writer.uint32(978).string(message.tls);
+    }
+    if (message.sharedSettings !== undefined) {
+      ServerSettings.encode(message.sharedSettings, writer.uint32(986).fork()).ldelim();
     }
     return writer;
   },
@@ -5071,6 +5110,153 @@ export const StatusReply = {
 
           message.indexes = IndexesStatus.decode(reader, reader.uint32(), message.indexes);
           continue;
+        case 122:
+          if (tag !== 978) {
+            break;
+          }
+
+          message.tls = reader.string();
+          continue;
+        case 123:
+          if (tag !== 986) {
+            break;
+          }
+
+          message.sharedSettings = ServerSettings.decode(reader, reader.uint32(), message.sharedSettings);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseServerSettings(): ServerSettings {
+  return { values: [] };
+}
+
+export const ServerSettings = {
+  encode(message: ServerSettings, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.values) {
+      SettingValue.encode(v!, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ServerSettings): ServerSettings {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseServerSettings();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.values.push(SettingValue.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseSettingValue(): SettingValue {
+  return { name: "", value: "" };
+}
+
+export const SettingValue = {
+  encode(message: SettingValue, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SettingValue): SettingValue {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSettingValue();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.name = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.value = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBasePod(): Pod {
+  return { name: "", namespace: "", helmRelease: "" };
+}
+
+export const Pod = {
+  encode(message: Pod, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.namespace !== "") {
+      writer.uint32(18).string(message.namespace);
+    }
+    if (message.helmRelease !== "") {
+      writer.uint32(26).string(message.helmRelease);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Pod): Pod {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBasePod();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.name = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.namespace = reader.string();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.helmRelease = reader.string();
+          continue;
       }
       reader.skip(tag);
     }
@@ -5088,6 +5274,7 @@ function createBaseLaunch(): Launch {
     isRedisOpen: false,
     sentinelName: "",
     hostMemoryBytes: undefined,
+    pod: undefined,
   };
 }
 
@@ -5113,6 +5300,9 @@ export const Launch = {
     }
     if (message.hostMemoryBytes !== undefined) {
       writer.uint32(56).uint64(message.hostMemoryBytes);
+    }
+    if (message.pod !== undefined) {
+      Pod.encode(message.pod, writer.uint32(66).fork()).ldelim();
     }
     return writer;
   },
@@ -5172,6 +5362,13 @@ export const Launch = {
           }
 
           message.hostMemoryBytes = reader.uint64();
+          continue;
+        case 8:
+          if (tag !== 66) {
+            break;
+          }
+
+          message.pod = Pod.decode(reader, reader.uint32(), message.pod);
           continue;
       }
       reader.skip(tag);

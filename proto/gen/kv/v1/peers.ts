@@ -82,7 +82,11 @@ export interface Greeting {
     | boolean
     | undefined;
   /** Its `msn` slots are shards. */
-  hasShards?: boolean | undefined;
+  hasShards?:
+    | boolean
+    | undefined;
+  /** The stage of TLS in its newest ring. A new machine learns from it that the transition is over, before it has a ring. */
+  tlsStage?: string | undefined;
 }
 
 /** One life of the ZooKeeper ensemble, from its founding on. */
@@ -105,7 +109,11 @@ export interface Generation {
   /** With RECOVERY: the operator's name. */
   recoveredBy: string;
   /** With ROTATION: the ID of the generation in which ZooKeeper's data began. */
-  ensembleId?: string | undefined;
+  ensembleId?:
+    | string
+    | undefined;
+  /** With ROTATION at the end of a transition to TLS: the ring's `end_id`. */
+  tlsEndId?: string | undefined;
 }
 
 export interface Participant {
@@ -200,6 +208,7 @@ function createBaseGreeting(): Greeting {
     zooKeeperFailure: undefined,
     isUntried: undefined,
     hasShards: undefined,
+    tlsStage: undefined,
   };
 }
 
@@ -279,6 +288,9 @@ export const Greeting = {
     }
     if (message.hasShards !== undefined) {
       writer.uint32(320).bool(message.hasShards);
+    }
+    if (message.tlsStage !== undefined) {
+      writer.uint32(978).string(message.tlsStage);
     }
     return writer;
   },
@@ -470,6 +482,13 @@ export const Greeting = {
 
           message.hasShards = reader.bool();
           continue;
+        case 122:
+          if (tag !== 978) {
+            break;
+          }
+
+          message.tlsStage = reader.string();
+          continue;
       }
       reader.skip(tag);
     }
@@ -492,6 +511,7 @@ function createBaseGeneration(): Generation {
     key: "",
     recoveredBy: "",
     ensembleId: undefined,
+    tlsEndId: undefined,
   };
 }
 
@@ -532,6 +552,9 @@ export const Generation = {
     }
     if (message.ensembleId !== undefined) {
       writer.uint32(98).string(message.ensembleId);
+    }
+    if (message.tlsEndId !== undefined) {
+      writer.uint32(978).string(message.tlsEndId);
     }
     return writer;
   },
@@ -628,6 +651,13 @@ export const Generation = {
           }
 
           message.ensembleId = reader.string();
+          continue;
+        case 122:
+          if (tag !== 978) {
+            break;
+          }
+
+          message.tlsEndId = reader.string();
           continue;
       }
       reader.skip(tag);

@@ -332,7 +332,21 @@ export interface Ring {
     | FinalExport
     | undefined;
   /** From level 7 on: the number of Redis databases. Absent: 16. */
-  databases?: number | undefined;
+  databases?:
+    | number
+    | undefined;
+  /** From level 9 on: how far the cluster has turned TLS on. Absent: it has not begun. */
+  tls?: TlsState | undefined;
+}
+
+export interface TlsState {
+  /**
+   * "transition": servers accept connections with and without TLS. "ending": they close the plain ones, and renew their
+   * secrets. "clients": only Redis clients may connect without TLS. "only": nobody may.
+   */
+  stage: string;
+  /** With "ending": identifies this end of a transition, so that it renews the machines' secret only once. */
+  endId?: string | undefined;
 }
 
 /** Redis' bound on the data of the whole cluster. */
@@ -2044,6 +2058,7 @@ function createBaseRing(): Ring {
     loading: undefined,
     finalExport: undefined,
     databases: undefined,
+    tls: undefined,
   };
 }
 
@@ -2135,6 +2150,9 @@ export const Ring = {
     }
     if (message.databases !== undefined) {
       writer.uint32(720).uint32(message.databases);
+    }
+    if (message.tls !== undefined) {
+      TlsState.encode(message.tls, writer.uint32(978).fork()).ldelim();
     }
     return writer;
   },
@@ -2356,6 +2374,13 @@ export const Ring = {
 
           message.databases = reader.uint32();
           continue;
+        case 122:
+          if (tag !== 978) {
+            break;
+          }
+
+          message.tls = TlsState.decode(reader, reader.uint32(), message.tls);
+          continue;
       }
       reader.skip(tag);
     }
@@ -2400,6 +2425,7 @@ export const Ring = {
       loading: isSet(object.loading) ? Loading.fromJSON(object.loading) : undefined,
       finalExport: isSet(object.finalExport) ? FinalExport.fromJSON(object.finalExport) : undefined,
       databases: isSet(object.databases) ? globalThis.Number(object.databases) : undefined,
+      tls: isSet(object.tls) ? TlsState.fromJSON(object.tls) : undefined,
     };
   },
 
@@ -2491,6 +2517,71 @@ export const Ring = {
     }
     if (message.databases !== undefined) {
       obj.databases = Math.round(message.databases);
+    }
+    if (message.tls !== undefined) {
+      obj.tls = TlsState.toJSON(message.tls);
+    }
+    return obj;
+  },
+};
+
+function createBaseTlsState(): TlsState {
+  return { stage: "", endId: undefined };
+}
+
+export const TlsState = {
+  encode(message: TlsState, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.stage !== "") {
+      writer.uint32(10).string(message.stage);
+    }
+    if (message.endId !== undefined) {
+      writer.uint32(18).string(message.endId);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: TlsState): TlsState {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseTlsState();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.stage = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.endId = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+
+  fromJSON(object: any): TlsState {
+    return {
+      stage: isSet(object.stage) ? globalThis.String(object.stage) : "",
+      endId: isSet(object.endId) ? globalThis.String(object.endId) : undefined,
+    };
+  },
+
+  toJSON(message: TlsState): unknown {
+    const obj: any = {};
+    if (message.stage !== "") {
+      obj.stage = message.stage;
+    }
+    if (message.endId !== undefined) {
+      obj.endId = message.endId;
     }
     return obj;
   },

@@ -1,0 +1,124 @@
+/** The calls of a process in its transition to TLS: with TLS, except to the servers that have none yet. */
+
+import type { ClientCertificates } from "../platform/certificates.ts";
+import { messageOf, UnreachableError } from "../platform/errors.ts";
+import type { Address, Cancel, Clock, Incoming, Method, Outgoing, Transport } from "../platform/ports.ts";
+import type { TlsTransition } from "../platform/tls_transition.ts";
+import { connectTo } from "./channel.ts";
+import { LACKS_TLS } from "./errors.ts";
+import { encodeMessage } from "./messages.ts";
+import { HeldRequests } from "./wire.ts";
+
+export type Calls = Pick<Transport, "call" | "stream" | "close">;
+
+/** A probe gives up after this time. A call waits for it, so it is as short as the calls that detect failures. */
+const PROBE_MS = 500;
+
+/**
+ * Tries a handshake, and resolves with whether the server has TLS, or with undefined if that stays open. Only a reply in
+ * another protocol means no. A bad certificate does not, and neither does a connection that is refused or reset.
+ */
+export function probeTls(
+  to: Address,
+  certificates: ClientCertificates,
+  clock: Clock,
+): Promise<boolean | undefined> {
+  const { promise, resolve } = Promise.withResolvers<boolean | undefined>();
+  const socket = connectTo(to, certificates)
+    .on("secureConnect", () => resolve(true))
+    .on("error", (error) => resolve(LACKS_TLS.test(messageOf(error)) ? false : undefined))
+    .on("close", () => resolve(undefined));
+  const cancel = clock.after(PROBE_MS, () => resolve(undefined));
+  return promise.finally(() => {
+    cancel();
+    socket.destroy();
+  });
+}
+
+/** Chooses between two transports for each server. Once the transition has ended, it uses only the one with TLS. */
+export class MixedCalls implements Calls {
+  /** Whether a server has TLS. An entry goes when a failure shows that the server may have restarted otherwise. */
+  readonly #hasTls = new Map<Address, boolean>();
+  readonly #probes = new Map<Address, Promise<void>>();
+  readonly #unsubscribe: Cancel;
+
+  constructor(
+    private readonly encrypted: Calls,
+    private readonly plain: Calls,
+    private readonly transition: TlsTransition,
+    private readonly probe: (to: Address) => Promise<boolean | undefined>,
+  ) {
+    this.#unsubscribe = transition.onChange(() => transition.hasEnded && plain.close());
+  }
+
+  async call<Q, A>(to: Address, method: Method<Q, A>, request: Q, timeoutMs: number): Promise<A> {
+    await this.#probing(to);
+    const calls = this.#callsTo(to);
+    try {
+      return await calls.call(to, method, request, timeoutMs);
+    } catch (error) {
+      this.#failed(to, calls, error);
+      throw error;
+    }
+  }
+
+  stream<Q, A>(to: Address, method: Method<Q, A>, replies: Incoming<A>): Outgoing<Q> {
+    const open = <R>(sent: Method<R, A>) => {
+      const calls = this.#callsTo(to);
+      return calls.stream(to, sent, {
+        message: (reply) => replies.message(reply),
+        drained: () => replies.drained?.(),
+        fellBack: () => replies.fellBack?.(),
+        closed: (error) => {
+          this.#failed(to, calls, error);
+          replies.closed(error);
+        },
+      });
+    };
+    const probing = this.#probing(to);
+    if (probing === undefined) return open(method);
+    const same = (bytes: Uint8Array) => bytes;
+    const requests = new HeldRequests();
+    const opened = probing.then(() => {
+      const stream = open({ ...method, encodeRequest: same, decodeRequest: same });
+      if (!isCancelled) requests.release(stream, () => replies.drained?.());
+      return stream;
+    });
+    let isCancelled = false;
+    return {
+      send: (message) => !isCancelled && requests.send(encodeMessage(method.encodeRequest, message)),
+      end: () => requests.end(),
+      cancel(error) {
+        isCancelled = true;
+        void opened.then((stream) => stream.cancel(error));
+      },
+    };
+  }
+
+  close(): void {
+    this.#unsubscribe();
+    this.encrypted.close();
+    this.plain.close();
+  }
+
+  /** Returns the probe that a call to this server must wait for, or undefined if it needs none. */
+  #probing(to: Address): Promise<void> | undefined {
+    if (this.transition.hasEnded || this.#hasTls.has(to)) return undefined;
+    const probing = this.#probes.get(to) ?? this.probe(to).then((hasTls) => {
+      this.#probes.delete(to);
+      if (hasTls !== undefined) this.#hasTls.set(to, hasTls);
+    });
+    this.#probes.set(to, probing);
+    return probing;
+  }
+
+  #callsTo(to: Address): Calls {
+    return this.#hasTls.get(to) === false && !this.transition.hasEnded ? this.plain : this.encrypted;
+  }
+
+  #failed(to: Address, calls: Calls, error: unknown): void {
+    if (error instanceof UnreachableError && (calls === this.plain || error.isTlsMismatch)) {
+      this.#hasTls.delete(to);
+    }
+  }
+}

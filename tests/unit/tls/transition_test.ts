@@ -1,0 +1,118 @@
+/** The stages of turning TLS on, and whom a process in its transition calls without TLS. */
+
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { UnreachableError } from "../../../core/platform/errors.ts";
+import { type TlsMode, type TlsStage, TlsTransition } from "../../../core/platform/tls_transition.ts";
+import { ringFromJson, ringToJson } from "../../../core/ring/document.ts";
+import { createRing, type Ring, TLS_LEVEL } from "../../../core/ring/ring.ts";
+import { followTlsStage, nextTlsStage, withTlsStage } from "../../../core/ring/tls.ts";
+import { routing } from "../../../core/rpc/messages.ts";
+import { type Calls, MixedCalls } from "../../../core/rpc/mixed_calls.ts";
+import { Told } from "../client/insight_world.ts";
+
+const BLANK = createRing({ msn: 13, hash: "fnv1a32", levels: 2 }, "cluster", "writer", "nonce");
+
+Deno.test("transition: the stage follows from the modes of all servers", () => {
+  const cases: [TlsStage | undefined, (TlsMode | undefined)[], TlsStage | undefined][] = [
+    [undefined, ["transition", "off", undefined], "transition"],
+    [undefined, ["only", "only"], "only"],
+    // One machine was given --tls alone, by mistake. The transition must stay possible.
+    [undefined, ["only", undefined, undefined], undefined],
+    ["transition", ["transition", "transition"], "transition"],
+    ["transition", ["only", "transition"], "transition"],
+    ["transition", ["only", undefined], "transition"],
+    ["transition", ["only", "only"], "ending"],
+    ["transition", ["clients", "transition"], "ending"],
+    ["transition", ["off", "off"], undefined],
+    ["ending", ["clients", "transition"], "ending"],
+    ["ending", ["clients", undefined], "ending"],
+    ["ending", ["only", "only"], "clients"],
+    ["clients", ["transition", "off"], "clients"],
+    ["clients", ["only", "clients"], "clients"],
+    ["clients", ["only", "only"], "only"],
+    ["only", ["transition", "transition"], "only"],
+    ["only", ["off", undefined], "only"],
+  ];
+  for (const [stage, modes, next] of cases) {
+    assertEquals(nextTlsStage(stage, modes), next, `${stage}: ${modes}`);
+  }
+});
+
+Deno.test("transition: the ring stores the stage, from its level on, and only in place of the expected one", () => {
+  const ring = { ...BLANK, level: TLS_LEVEL };
+  const ending = withTlsStage(ring, { from: undefined, to: "ending" }) as Ring;
+  assertEquals(ringFromJson(ringToJson(ending)).tls, { stage: "ending", endId: "nonce" });
+  assertMatch(withTlsStage(ending, { from: undefined, to: "transition" }) as string, /has just changed/);
+  assertMatch(
+    withTlsStage({ ...ring, level: TLS_LEVEL - 1 }, { from: undefined, to: "only" }) as string,
+    /finish the upgrade/,
+  );
+});
+
+Deno.test("transition: only a ring with members opens it, and no ring reopens it", () => {
+  const transition = new TlsTransition();
+  const { ring } = new Told();
+  const stateAfter = (ring: Ring) => {
+    followTlsStage({ transition }, ring);
+    return [transition.isOpen, transition.hasEnded, transition.hasPlainClients];
+  };
+  assertEquals(stateAfter(BLANK), [false, false, true]);
+  assertEquals(stateAfter(ring), [true, false, true]);
+  assertEquals(stateAfter({ ...ring, tls: { stage: "ending" } }), [false, true, true]);
+  assertEquals(stateAfter(ring), [false, true, true]);
+  assertEquals(stateAfter({ ...ring, tls: { stage: "of a later release" } }), [false, true, false]);
+});
+
+/** Mixed calls over two transports that only record their use. */
+function recorded(probe: () => Promise<boolean | undefined>) {
+  const used: string[] = [];
+  const failing = new Set<string>();
+  const calls = (name: string) =>
+    ({
+      call() {
+        used.push(name);
+        return failing.has(name) ? Promise.reject(new UnreachableError("gone")) : Promise.resolve({});
+      },
+      stream: () => ({
+        send: () => used.push(`${name} stream`) > 0,
+        end() {},
+        cancel: () => used.push("cancel"),
+      }),
+      close: () => used.push(`close ${name}`),
+    }) as unknown as Calls;
+  const transition = new TlsTransition();
+  const mixed = new MixedCalls(calls("tls"), calls("plain"), transition, probe);
+  return { used, failing, transition, mixed, ping: () => mixed.call("a:1", routing.ping, {}, 1000) };
+}
+
+Deno.test("transition: a server is called without TLS only while it is known to have none", async () => {
+  const answers = [undefined, false, true];
+  const { used, failing, ping } = recorded(() => Promise.resolve(answers.shift()));
+  await ping();
+  await ping();
+  failing.add("plain");
+  await assertRejects(ping);
+  await ping();
+  await ping();
+  assertEquals(used, ["tls", "plain", "plain", "tls", "tls"]);
+});
+
+Deno.test("transition: after the end nothing goes without TLS, whatever a server answers", async () => {
+  const { used, transition, ping } = recorded(() => Promise.resolve(false));
+  await ping();
+  transition.advanceTo("ending");
+  await ping();
+  assertEquals(used, ["plain", "close plain", "tls"]);
+});
+
+Deno.test("transition: a stream holds its requests during the probe, and drops them if it is cancelled", async () => {
+  const { used, mixed, ping } = recorded(() => Promise.resolve(false));
+  const [kept, cancelled] = [1, 2].map(() =>
+    mixed.stream("a:1", routing.watchRing, { message() {}, closed() {} })
+  );
+  assert(kept!.send({ aboveVersion: 0 }) && cancelled!.send({ aboveVersion: 0 }));
+  cancelled!.cancel();
+  assertEquals(used, []);
+  await ping();
+  assertEquals(used.toSorted(), ["cancel", "plain", "plain stream"]);
+});
