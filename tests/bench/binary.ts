@@ -20,8 +20,13 @@ export function chooseProgram(): void {
 /** Checks the flags of a benchmark that starts kv. Only then does it build the binary, which takes a while. */
 export function setUp<F extends Flags>(flags: F, notes?: string): Values<F> {
   const values = readFlags(flags, notes);
-  if (Deno.env.get("KV_BIN_CACHE") === CACHE) buildIfStale();
+  buildChosen();
   return values;
+}
+
+/** Builds the binary if it is stale, unless the benchmark runs another program. */
+export function buildChosen(): void {
+  if (Deno.env.get("KV_BIN_CACHE") === CACHE) buildIfStale();
 }
 
 export function buildIfStale(): void {

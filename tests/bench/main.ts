@@ -9,6 +9,10 @@ await drive("bench", {
     about: "kv beside Redis, Valkey, Kvrocks and etcd",
     run: () => import("./stores.ts"),
   },
+  applications: {
+    about: "a forum, a spam filter and a queue's bulk operations, beside Redis, cold and warm",
+    run: () => import("./applications.ts"),
+  },
   meter: {
     about: "the instructions or the CPU time of a command, finely enough to see 1 %",
     run: () => import("./meter/main.ts"),

@@ -39,7 +39,7 @@ export function pairOf(against: string | undefined): readonly [Store, Store] {
 
 export class LoneServer implements AsyncDisposable {
   readonly port = freePort();
-  readonly #directory = Deno.makeTempDirSync({ prefix: "kv-bench-" });
+  readonly directory = Deno.makeTempDirSync({ prefix: "kv-bench-" });
   #process: KvProcess | undefined;
 
   constructor(readonly store: Store, private readonly flags: readonly string[] = []) {}
@@ -52,9 +52,9 @@ export class LoneServer implements AsyncDisposable {
   async start(): Promise<number> {
     await this.#process?.kill();
     const startMs = performance.now();
-    const flags = ["--port", `${this.port}`, "--bind", "127.0.0.1", "--dir", this.#directory, ...this.flags];
+    const flags = ["--port", `${this.port}`, "--bind", "127.0.0.1", "--dir", this.directory];
     const process = new KvProcess(
-      this.store.isKv ? ["server", ...flags] : [...flags, ...REDIS_FLAGS],
+      this.store.isKv ? ["server", ...flags, ...this.flags] : [...flags, ...REDIS_FLAGS, ...this.flags],
       this.store,
     );
     this.#process = process;
@@ -78,8 +78,8 @@ export class LoneServer implements AsyncDisposable {
 
   /** The paths of all its files. */
   get files(): string[] {
-    return readdirSync(this.#directory, { recursive: true, encoding: "utf8" }).map((name) =>
-      `${this.#directory}/${name}`
+    return readdirSync(this.directory, { recursive: true, encoding: "utf8" }).map((name) =>
+      `${this.directory}/${name}`
     );
   }
 
@@ -92,7 +92,7 @@ export class LoneServer implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#process?.kill();
-    await Deno.remove(this.#directory, { recursive: true });
+    await Deno.remove(this.directory, { recursive: true });
   }
 
   #figure(file: string, name: string): number {
