@@ -4,9 +4,10 @@ import { type Point, pointOf } from "../../redis/geo/grid.ts";
 import { distanceBetween } from "../../redis/geo/shapes.ts";
 import { COMPUTED_BYTES_MAX } from "../limits.ts";
 import { pointIn } from "../points.ts";
-import { lowered, throughUnicode } from "../text.ts";
 import { numberOf, operandOf, textOf, type Value } from "../values.ts";
 import { refuse, shown } from "../words.ts";
+import type { Work } from "./evaluation.ts";
+import { lower, occurrences, split, upper } from "./long_texts.ts";
 import { DAY_SECONDS, dayOfYear, TIME_CONVERSION, timeText } from "./times.ts";
 
 /** A function, and how many arguments it takes. */
@@ -15,10 +16,10 @@ export interface Builtin {
   readonly max: number;
   /** The position of the first argument that must be a number, and not a text that spells one. */
   readonly numbersFrom?: number;
-  call(args: readonly Value[]): Value;
+  call(args: readonly Value[]): Value | Work<Value>;
 }
 
-function ofOne(call: (value: Value) => Value): Builtin {
+function ofOne(call: (value: Value) => Value | Work<Value>): Builtin {
   return { min: 1, max: 1, call: ([value]) => call(value!) };
 }
 
@@ -26,7 +27,7 @@ function ofNumber(call: (number: number) => number): Builtin {
   return ofOne((value) => call(numberOf(value) ?? NaN));
 }
 
-function ofText(call: (text: string) => string): Builtin {
+function ofText(call: (text: string) => Work<string>): Builtin {
   return ofOne((value) => typeof value === "string" ? call(value) : null);
 }
 
@@ -92,29 +93,16 @@ function substring([value, from, count]: readonly Value[]): string {
   return text.slice(start, start + length);
 }
 
-function occurrences([value, sought]: readonly Value[]): number {
-  const text = textArgument(value, "contains");
-  const part = textArgument(sought, "contains");
-  if (part === "") return text.length + 1;
-  let count = 0;
-  for (let at = text.indexOf(part); at >= 0; at = text.indexOf(part, at + 1)) count++;
-  return count;
+function contains([text, part]: readonly Value[]): Work<number> {
+  return occurrences(textArgument(text, "contains"), textArgument(part, "contains"));
 }
 
-function split([value, separators = ",", padding = " "]: readonly Value[]): string[] {
-  const text = textArgument(value, "split");
-  const cutAt = new Set(textArgument(separators, "split"));
-  const stripped = new Set(textArgument(padding, "split"));
-  const parts: string[] = [];
-  for (let next = 0; next < text.length; next++) {
-    let start = next;
-    while (next < text.length && !cutAt.has(text[next]!)) next++;
-    let end = next;
-    while (start < end && stripped.has(text[start]!)) start++;
-    while (start < end && stripped.has(text[end - 1]!)) end--;
-    if (start < end) parts.push(text.slice(start, end));
-  }
-  return parts;
+function splitText([text, separators = ",", padding = " "]: readonly Value[]): Work<string[]> {
+  return split(
+    textArgument(text, "split"),
+    textArgument(separators, "split"),
+    textArgument(padding, "split"),
+  );
 }
 
 /** Reads a point from two numbers, or from one value: a text, or a geohash such as the score of a GEOADD. */
@@ -151,8 +139,8 @@ export const FUNCTIONS: ReadonlyMap<string, Builtin> = new Map(Object.entries<Bu
   log: ofNumber(Math.log),
   log2: ofNumber(Math.log2),
   sqrt: ofNumber(Math.sqrt),
-  lower: ofText(lowered),
-  upper: ofText((text) => throughUnicode(text, (decoded) => decoded.toUpperCase())),
+  lower: ofText(lower),
+  upper: ofText(upper),
   strlen: ofOne((value) => textArgument(value, "strlen").length),
   to_str: ofOne(textOf),
   to_number: ofOne((value) =>
@@ -164,10 +152,10 @@ export const FUNCTIONS: ReadonlyMap<string, Builtin> = new Map(Object.entries<Bu
     call: ([text, start]) =>
       Number(textArgument(text, "startswith").startsWith(textArgument(start, "startswith"))),
   },
-  contains: { min: 2, max: 2, call: occurrences },
+  contains: { min: 2, max: 2, call: contains },
   substr: { min: 3, max: 3, numbersFrom: 1, call: substring },
   format: { min: 1, max: Infinity, call: format },
-  split: { min: 1, max: 3, call: split },
+  split: { min: 1, max: 3, call: splitText },
   geodistance: { min: 2, max: 4, numbersFrom: 0, call: geodistance },
   timefmt: { min: 1, max: 2, call: timefmt },
   minute: roundedDown(60),

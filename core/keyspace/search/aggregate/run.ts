@@ -13,7 +13,7 @@ import { ChunkedList } from "../results/chunked_list.ts";
 import { firstOf, ITEM_FUEL, merged, Top } from "../results/top.ts";
 import { comparePackedSortValues } from "../values.ts";
 import type { Fuel } from "../words.ts";
-import { isTrue } from "./expression.ts";
+import { isTrue } from "./instructions.ts";
 import { checkRowCount, Groups, type Keyed, type PackedGroup } from "./groups.ts";
 import { type Arrangement, type Evaluation, type Pipeline, SCORE, type Stage } from "./pipeline.ts";
 
@@ -36,9 +36,14 @@ function slotStagesOf({ query }: Plan, { stages }: Pipeline): [Evaluation[], Sta
   return [(end < 0 ? stages : stages.slice(0, end)) as Evaluation[], stages[end]];
 }
 
-function evaluate(fuel: Fuel, { expression, name }: Evaluation, row: Row): "kept" | "dropped" {
-  fuel.spend(expression.fuel);
-  const value = expression.evaluate(row, fuel);
+function* evaluate(pace: Pace, { expression, name }: Evaluation, row: Row): Steps<"kept" | "dropped"> {
+  const evaluation = expression.start(row);
+  let fuel = expression.fuel;
+  while (!evaluation.isDone) {
+    if (pace.isDueAfter(fuel + evaluation.advance())) yield;
+    fuel = 0;
+  }
+  const value = evaluation.pop();
   if (name === undefined) return isTrue(value) ? "kept" : "dropped";
   row.set(name, value);
   return "kept";
@@ -67,6 +72,7 @@ export function* aggregate(matches: Matches, plan: Plan, pipeline: Pipeline): St
     ? new Top(fuel, stage.offset + stage.count, orderOf(fuel, stage.keys))
     : undefined;
   const unsorted = new ChunkedList<Keyed>(fuel);
+  const pace = new Pace(fuel);
   let total = 0;
   yield* matches.each(function* (document) {
     const row: Row = new Map();
@@ -77,7 +83,7 @@ export function* aggregate(matches: Matches, plan: Plan, pipeline: Pipeline): St
       if (value !== undefined) row.set(field.name, value);
     }
     if ((yield* matches.read(document, pipeline.columns, pipeline.loadsAll, row)) === "gone") return;
-    if (evaluations.some((evaluation) => evaluate(fuel, evaluation, row) === "dropped")) return;
+    for (const evaluation of evaluations) if ((yield* evaluate(pace, evaluation, row)) === "dropped") return;
     total++;
     if (groups !== undefined) return yield* groups.addRow(row);
     const keyed = { key: matches.keyOf(document), row: packedRow(row) };
@@ -178,7 +184,7 @@ function* evaluateAll(fuel: Fuel, stage: Evaluation, rows: Rows): Steps<Rows> {
   const kept = new ChunkedList<Keyed>(fuel);
   for (const keyed of rows) {
     const row = unpackedRow(keyed.row);
-    if (evaluate(fuel, stage, row) === "kept") kept.push({ key: keyed.key, row: packedRow(row) });
+    if ((yield* evaluate(pace, stage, row)) === "kept") kept.push({ key: keyed.key, row: packedRow(row) });
     if (pace.isDueAfter(1 + row.size / 4)) yield;
   }
   return kept;

@@ -75,8 +75,9 @@ export function* readColumns(
   charge?: (bytes: number) => void,
 ): Steps<void> {
   const source = isJson(document) ? new JsonReader(document) : document;
-  fuel.spend(columns.length / 4);
+  const pace = new Pace(fuel);
   for (const { name, from, identifier, isNumeric } of columns) {
+    if (pace.isDueAfter(1 / 4)) yield;
     if (from !== "document") continue;
     if (source instanceof JsonReader) {
       const [first] = yield* source.matches(identifier, 1, charge);
