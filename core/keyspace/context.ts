@@ -227,7 +227,7 @@ export interface Context {
   /** The fuel that the run has spent so far. */
   spent(): number;
   /** Sends the message when the command commits. Returns the number of subscribers. Shard channels are a namespace of their own. */
-  publish(channel: string, message: string, isSharded?: boolean): number;
+  publish(channel: string, message: string, isSharded?: boolean): number | Steps<number>;
   /**
    * Sends a keyspace notification when the command commits, if one is wanted.
    *

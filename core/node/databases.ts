@@ -5,11 +5,13 @@ import { stillSweeping } from "./sweeper.ts";
 import { permissionsOf } from "../acl/rights.ts";
 import { garbageOf } from "../keyspace/garbage.ts";
 import { denialText } from "../keyspace/redis/denial.ts";
-import { matchesGlob } from "../keyspace/redis/glob.ts";
+import { matchingOf } from "../keyspace/redis/glob.ts";
 import { decodeRowName, RowType, Space, TYPE_NAMES } from "../keyspace/rows.ts";
+import type { Steps } from "../keyspace/steps.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import { KEYS_PER_SIZE_CHECK } from "../platform/limits.ts";
+import { Pacer, SLICE_MS } from "../platform/pacer.ts";
 import type { Call, Caller, Clock, Services } from "../platform/ports.ts";
 import { ALL_LOW_DATABASES, checkDatabase, isHighDatabase } from "../platform/spaces.ts";
 import type { SlotClocks } from "../replication/slot_clocks.ts";
@@ -87,6 +89,11 @@ export class Databases {
       this.slots.ownerAt(slot).checkServing();
       page.position = next;
       if (next === 0) page.slotsDone++;
+      const selecting = page.select();
+      if (!selecting.next().done) {
+        await finishWhileWanted(selecting, call, clock);
+        break;
+      }
       if (page.isFull(clock.monotonicMs())) break;
     }
     return page;
@@ -235,6 +242,17 @@ function checkAll(caller: Caller, kind: "read" | "write"): void {
   if (refusal !== undefined) throw refusal;
 }
 
+/** Finishes the matching of a costly pattern in slices. Throws when the caller no longer waits. */
+async function finishWhileWanted(steps: Steps<void>, call: Call, clock: Clock): Promise<void> {
+  const pacer = new Pacer(clock, SLICE_MS);
+  while (!steps.next().done) {
+    if (pacer.isDue) await pacer.pause();
+    if (call.timeLeftMs() <= 0) {
+      throw new KvError("unavailable", "the scan's pattern took too long to match; use a shorter pattern");
+    }
+  }
+}
+
 /** The reply to a scan, while it is filled. */
 class Page implements ScanReply {
   readonly keys: Uint8Array[] = [];
@@ -243,6 +261,8 @@ class Page implements ScanReply {
   position: number;
   #bytes = 0;
   readonly #pattern: string | undefined;
+  /** The visited keys that {@link select} has yet to judge. */
+  readonly #candidates: string[] = [];
 
   constructor(
     private readonly request: ScanRequest,
@@ -258,11 +278,19 @@ class Page implements ScanReply {
     this.visited++;
     if (isExpired && !request.flush) return;
     if (request.type !== undefined && request.type !== type.toLowerCase()) return;
-    if (this.#pattern !== undefined && !matchesGlob(this.#pattern, key)) return;
-    const bytes = bytesFromBinary(key);
-    if (this.caller.refusal("read", bytes) !== undefined) return;
-    this.keys.push(bytes);
-    this.#bytes += bytes.length;
+    this.#candidates.push(key);
+  }
+
+  /** Adds those of the visited keys that match the pattern, and that the caller may read. */
+  *select(): Steps<void> {
+    const candidates = this.#candidates.splice(0);
+    const pattern = this.#pattern;
+    for (const key of pattern === undefined ? candidates : yield* matchingOf(pattern, candidates)) {
+      const bytes = bytesFromBinary(key);
+      if (this.caller.refusal("read", bytes) !== undefined) continue;
+      this.keys.push(bytes);
+      this.#bytes += bytes.length;
+    }
   }
 
   isFull(nowMs: number): boolean {

@@ -148,8 +148,8 @@ export interface Message {
 
 /** The receiver of published messages and keyspace notifications. */
 export interface Subscribers {
-  /** The number of subscriptions that a message on this channel would reach. */
-  count(channel: string, isSharded?: boolean): number;
+  /** The number of subscriptions that a message on this channel would reach. Matching patterns spends fuel. */
+  count(channel: string, isSharded: boolean, spend: (fuel: number) => void): number | Steps<number>;
   publish(channel: string, message: string, isSharded?: boolean, place?: MessagePlace): void;
   /**
    * Whether any subscriber wants the keyspace notifications of the class `kind`, one of those that Redis'

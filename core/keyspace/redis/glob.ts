@@ -1,29 +1,81 @@
 /** Redis' glob patterns, for KEYS, the SCAN family and PSUBSCRIBE. */
 
+import type { Steps } from "../steps.ts";
+
+/** The bytes of a pattern that are compared for one unit of fuel. */
+const BYTES_PER_FUEL = 128;
+
 /**
  * Whether the binary string matches: `*` is any run of bytes, `?` any byte, `[a-c]` and `[^a-c]` one byte of a class, and
  * a backslash makes the next byte literal. It backtracks only to the last `*`, so its time is at most the product of the
- * two lengths.
+ * two lengths. Where users choose both, and no fuel has been charged for that, use {@link GlobMatch}.
  */
 export function matchesGlob(pattern: string, text: string): boolean {
-  let at = 0;
-  let afterStar = -1;
-  let starEnd = 0;
-  for (let i = 0; i < text.length;) {
-    if (pattern[at] === "*") {
-      afterStar = ++at;
-      starEnd = i;
-      if (at === pattern.length) return true;
-      continue;
+  const match = new GlobMatch(pattern, text);
+  match.advance(Infinity);
+  return match.result === true;
+}
+
+/** One comparison of a pattern with a text, which can pause. */
+export class GlobMatch {
+  /** Whether the text matches, or undefined until that is known. */
+  result: boolean | undefined;
+  /** The positions in the pattern and in the text. */
+  #at = 0;
+  #i = 0;
+  /** The position in the pattern behind the last `*`, or -1, and where in the text that star ends so far. */
+  #afterStar = -1;
+  #starEnd = 0;
+
+  constructor(readonly pattern: string, private readonly text: string) {}
+
+  /** Goes on until the result is known, or about `fuelMax` is used. Returns the fuel that it has used. */
+  advance(fuelMax: number): number {
+    const { pattern, text } = this;
+    const bytesMax = fuelMax * BYTES_PER_FUEL;
+    let bytes = 0;
+    let at = this.#at;
+    let i = this.#i;
+    while (this.result === undefined && bytes <= bytesMax) {
+      // A class may reach to the end of the pattern.
+      bytes += pattern[at] === "[" ? pattern.length - at : 1;
+      if (pattern[at] === "*") {
+        this.#afterStar = ++at;
+        this.#starEnd = i;
+        if (at === pattern.length) this.result = true;
+      } else if (i === text.length) this.result = at === pattern.length;
+      else {
+        at = afterMatch(pattern, at, text[i++]!);
+        if (at >= 0) continue;
+        if (this.#afterStar < 0) this.result = false;
+        at = this.#afterStar;
+        i = ++this.#starEnd;
+      }
     }
-    at = afterMatch(pattern, at, text[i++]!);
-    if (at >= 0) continue;
-    if (afterStar < 0) return false;
-    at = afterStar;
-    i = ++starEnd;
+    this.#at = at;
+    this.#i = i;
+    return bytes / BYTES_PER_FUEL;
   }
-  while (pattern[at] === "*") at++;
-  return at === pattern.length;
+}
+
+/** The fuel between two pauses of {@link matchingOf}. */
+const STEP_FUEL = 500;
+
+/** Returns the names that match the pattern, in short steps. */
+export function* matchingOf(pattern: string, names: readonly string[]): Steps<string[]> {
+  const matching: string[] = [];
+  let fuel = 0;
+  for (const name of names) {
+    const match = new GlobMatch(pattern, name);
+    while (match.result === undefined) {
+      fuel += match.advance(STEP_FUEL);
+      if (fuel < STEP_FUEL) continue;
+      fuel = 0;
+      yield;
+    }
+    if (match.result) matching.push(name);
+  }
+  return matching;
 }
 
 /** The index behind the pattern's element at `at` if that matches the byte; otherwise -1. */

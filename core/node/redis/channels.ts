@@ -1,14 +1,16 @@
 /** The subscriptions of all front ends, as one node knows them, and the delivery of what its slots publish. */
 
 import { channelRefusal, permissionsOf } from "../../acl/rights.ts";
-import { matchesGlob } from "../../keyspace/redis/glob.ts";
+import { matchingOf } from "../../keyspace/redis/glob.ts";
+import type { Steps } from "../../keyspace/steps.ts";
 import { bytesFromBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import { CHANNEL_NAME_BYTES_MAX } from "../../platform/limits.ts";
 import { type Budgeted, subscriptionBytesMax } from "../../platform/memory/sizes.ts";
-import type { Caller } from "../../platform/ports.ts";
+import type { Caller, Clock } from "../../platform/ports.ts";
 import type { Subscribers } from "../../txn/batch.ts";
-import { PatternIndex } from "./pattern_index.ts";
+import { Deliveries } from "./deliveries.ts";
+import { PatternIndex, type PatternSearch } from "./pattern_index.ts";
 import { type MessagePlace, type Published, Topic } from "../../../proto/gen/kv/v1/redis.ts";
 
 /**
@@ -22,6 +24,8 @@ const SHORT_PATTERN_BYTES = 256;
  * front end and user.
  */
 const ENTRY_BYTES = 128;
+/** The fuel between two pauses while the subscribers of a message are counted. */
+const STEP_FUEL = 500;
 
 /** The subscribers of one front end and user. */
 export class Audience {
@@ -31,7 +35,12 @@ export class Audience {
   channelBytes = 0;
   patternBytes = 0;
 
-  constructor(readonly caller: Caller, readonly send: (message: Published) => void) {}
+  /** @param reportGap tells the front end that messages were lost */
+  constructor(
+    readonly caller: Caller,
+    readonly send: (message: Published) => void,
+    readonly reportGap: () => void,
+  ) {}
 }
 
 /**
@@ -56,13 +65,32 @@ export class Channels implements Subscribers {
   readonly #notified = new Set<Audience>();
   /** The memory limit for the channels and short patterns to which one user subscribes through one front end. */
   readonly #channelBytesMax: number;
+  readonly #deliveries: Deliveries;
 
-  constructor(budgeted?: Budgeted) {
+  constructor(clock: Clock, budgeted?: Budgeted) {
+    this.#deliveries = new Deliveries(clock, () => this.#reportGap());
     this.#channelBytesMax = subscriptionBytesMax(budgeted);
   }
 
   get wantsAny(): boolean {
     return this.#notified.size > 0;
+  }
+
+  /** Whether some messages have committed, but still wait for their patterns to be matched. */
+  get isBehind(): boolean {
+    return this.#deliveries.isBehind;
+  }
+
+  /** Calls back when the messages that have committed so far are sent. Normally that is at once. */
+  afterDeliveries(send: () => void): void {
+    this.#deliveries.add({ bytes: 0, send });
+  }
+
+  #reportGap(): void {
+    const audiences = this.#tables.values().flatMap((table) => table.values()).flatMap((counts) =>
+      counts.keys()
+    );
+    for (const audience of new Set(audiences)) audience.reportGap();
   }
 
   /**
@@ -107,22 +135,43 @@ export class Channels implements Subscribers {
    * Counts the connections that subscribe to each of `names`, as PUBSUB needs. Without names, it counts them for every
    * subscribed name that matches `pattern`. Channels to which the caller may not subscribe are left out.
    */
-  census(
+  *census(
     caller: Caller,
     topic: Topic,
     names: readonly string[],
     pattern?: string,
-  ): [name: string, count: number][] {
+  ): Steps<[name: string, count: number][]> {
     const table = this.#tables.get(topic) ?? new Map() as Table;
-    return (names.length > 0 ? names : [...table.keys()])
-      .filter((name) => table.has(name) && (pattern === undefined || matchesGlob(pattern, name)))
-      .filter((name) => channelRefusal(caller, "subscribe", name) === undefined)
+    const asked = names.length > 0 ? names : [...table.keys()];
+    return (pattern === undefined ? asked : yield* matchingOf(pattern, asked))
+      .filter((name) => table.has(name) && channelRefusal(caller, "subscribe", name) === undefined)
       .map((name) => [name, table.get(name)!.values().reduce((sum, count) => sum + count, 0)]);
   }
 
-  count(channel: string, isSharded = false): number {
+  count(channel: string, isSharded: boolean, spend: (fuel: number) => void): number | Steps<number> {
+    const search = isSharded ? undefined : this.#patterns.search(channel);
+    if (search !== undefined) spend(search.advance(STEP_FUEL));
+    if (search?.isDone === false) return this.#countInSteps(channel, search, spend);
+    return this.#count(channel, isSharded, search);
+  }
+
+  *#countInSteps(channel: string, search: PatternSearch, spend: (fuel: number) => void): Steps<number> {
+    while (!search.isDone) {
+      yield;
+      spend(search.advance(STEP_FUEL));
+    }
+    return this.#count(channel, false, search);
+  }
+
+  #count(channel: string, isSharded: boolean, search: PatternSearch | undefined): number {
     let sum = 0;
-    this.#forEachMatch(channel, isSharded, channel, (_audience, _topic, _name, count) => sum += count);
+    this.#forEachMatch(
+      channel,
+      isSharded,
+      channel,
+      search,
+      (_audience, _topic, _name, count) => sum += count,
+    );
     return sum;
   }
 
@@ -151,8 +200,9 @@ export class Channels implements Subscribers {
     wants: (to: Audience) => boolean,
     place?: MessagePlace,
   ): void {
+    const search = isSharded ? undefined : this.#patterns.search(channel);
     let payload: Uint8Array | undefined;
-    this.#forEachMatch(channel, isSharded, key, (audience, topic, name) => {
+    const sendTo = (audience: Audience, topic: Topic, name: string) => {
       if (!wants(audience)) return;
       payload ??= bytesFromBinary(text);
       audience.send({
@@ -162,17 +212,20 @@ export class Channels implements Subscribers {
         payload,
         place,
       });
-    });
+    };
+    const send = () => this.#forEachMatch(channel, isSharded, key, search, sendTo);
+    this.#deliveries.add({ search, bytes: 1 + channel.length + text.length, send });
   }
 
   /**
    * Calls `visit` for each subscription that matches the channel, if its user may receive the message. For a keyspace
-   * notification, the user must also be allowed to see `key`.
+   * notification, the user must also be allowed to see `key`. `search` must have ended.
    */
   #forEachMatch(
     channel: string,
     isSharded: boolean,
     key: string,
+    search: PatternSearch | undefined,
     visit: (audience: Audience, topic: Topic, name: string, count: number) => void,
   ): void {
     const visitAll = (topic: Topic, name: string) => {
@@ -183,8 +236,7 @@ export class Channels implements Subscribers {
       }
     };
     visitAll(isSharded ? Topic.SHARD : Topic.CHANNEL, channel);
-    if (isSharded) return;
-    for (const pattern of this.#patterns.matching(channel)) visitAll(Topic.PATTERN, pattern);
+    for (const pattern of search?.found ?? []) visitAll(Topic.PATTERN, pattern);
   }
 }
 

@@ -1,9 +1,11 @@
 /** Finds the glob patterns that match a channel, without trying all. */
 
-import { matchesGlob } from "../../keyspace/redis/glob.ts";
+import { GlobMatch } from "../../keyspace/redis/glob.ts";
 
 /** The longest literal prefix or suffix of a pattern that is indexed. */
 const AFFIX_BYTES_MAX = 128;
+/** The fuel of trying a pattern, besides that for its bytes. */
+const PATTERN_FUEL = 0.05;
 const SPECIAL = /[*?[\]\\]/;
 
 /** Values by a prefix or suffix. A lookup tries each length that is in use. */
@@ -41,15 +43,44 @@ export class PatternIndex {
     if (suffixes.byLength.size === 0) this.#prefixes.delete(prefix);
   }
 
-  matching(channel: string, matches = matchesGlob): string[] {
-    const found: string[] = [];
+  /** Begins to look for the patterns that match the channel. Returns undefined if none could. */
+  search(channel: string): PatternSearch | undefined {
+    let candidates: Set<string>[] | undefined;
     for (const [prefixBytes, byPrefix] of this.#prefixes.byLength) {
       for (const [suffixBytes, bySuffix] of byPrefix.get(channel.slice(0, prefixBytes))?.byLength ?? []) {
-        for (const pattern of bySuffix.get(channel.slice(channel.length - suffixBytes)) ?? []) {
-          if (matches(pattern, channel)) found.push(pattern);
-        }
+        const patterns = bySuffix.get(channel.slice(channel.length - suffixBytes));
+        if (patterns !== undefined) (candidates ??= []).push(patterns);
       }
     }
-    return found;
+    return candidates && new PatternSearch(candidates.values().flatMap((patterns) => patterns), channel);
+  }
+}
+
+/** Tries patterns against one channel, and can pause. A pattern that is added or removed meanwhile may be tried or not. */
+export class PatternSearch {
+  /** The patterns that have matched so far. One that was removed and added again may be tried twice. */
+  readonly found = new Set<string>();
+  isDone = false;
+  #match: GlobMatch | undefined;
+
+  constructor(private readonly candidates: Iterator<string, undefined>, private readonly channel: string) {}
+
+  /** Goes on until all are tried, or about `fuelMax` is used. Returns the fuel that it has used. */
+  advance(fuelMax: number): number {
+    let fuel = 0;
+    while (fuel < fuelMax) {
+      const match = this.#match ?? this.#nextMatch();
+      this.isDone = match === undefined;
+      if (match === undefined) break;
+      fuel += PATTERN_FUEL + match.advance(fuelMax - fuel);
+      if (match.result) this.found.add(match.pattern);
+      this.#match = match.result === undefined ? match : undefined;
+    }
+    return fuel;
+  }
+
+  #nextMatch(): GlobMatch | undefined {
+    const { value } = this.candidates.next();
+    return value === undefined ? undefined : new GlobMatch(value, this.channel);
   }
 }

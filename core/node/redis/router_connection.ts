@@ -5,6 +5,7 @@ import { UNITS_MAX } from "../../keyspace/redis/unit.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import { CHANNEL_NAME_BYTES_MAX, KEY_BYTES_MAX } from "../../platform/limits.ts";
+import { Pacer, SLICE_MS } from "../../platform/pacer.ts";
 import type { Caller, Cancel, Clock, Incoming, Replies } from "../../platform/ports.ts";
 import { inMicrotask } from "../../platform/microtask.ts";
 import { readName } from "../../platform/names.ts";
@@ -40,6 +41,7 @@ import {
   type RedisUnit,
   type Subscription,
   type Subscriptions,
+  type Topic,
 } from "../../../proto/gen/kv/v1/redis.ts";
 import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";
 
@@ -68,6 +70,7 @@ const KINDS: ReadonlyMap<BatchKind, Batch["kind"]> = new Map([
   [BatchKind.INQUIRY, "inquiry"],
 ]);
 const LATE = new KvError("unavailable", "the command has reached the node too late; nothing was done");
+const GAP = { $case: "gap", gap: true } as const;
 const UNREAD = new KvError("outcome-unknown", "the front end has not read its earlier replies");
 
 /** The dependencies that all streams of a node share. */
@@ -122,7 +125,11 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
     this.#unsent = new SendBuffer(outgoing, parts.clock, () => this.#advance());
     this.#tracked = new TrackedKeys(parts, caller, this.#unsent);
     this.#uploads = new Uploads(parts.uploadTotals);
-    this.#audience = new Audience(caller, (message) => this.#publish(message));
+    this.#audience = new Audience(
+      caller,
+      (message) => this.#publish(message),
+      () => this.#unsent.add(0, GAP),
+    );
     this.#unsent.greet(parts.nodeId);
   }
 
@@ -422,7 +429,8 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
       return error === undefined ? [] : [{ ...each, error: errorToDetail(error) }];
     });
     channels.setKeyspaceEvents(this.#audience, keyspaceEvents);
-    const places = this.parts.history.places();
+    // A place says that all messages before it were sent. The router asks again within a second.
+    const places = channels.isBehind ? [] : this.parts.history.places();
     this.#unsent.add(
       id,
       { $case: "refused", refused: { subscriptions: refused, keyspaceEvents: "", places } },
@@ -433,7 +441,8 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
   #resume(id: number, known: MessagePlace): void {
     checkSlots([known.slot], this.parts.msn);
     const { epoch, messages } = this.parts.history.after(known);
-    this.#unsent.add(id, { $case: "resumed", resumed: { epoch, isComplete: messages !== undefined } });
+    const resumed = { epoch, isComplete: messages !== undefined };
+    this.parts.channels.afterDeliveries(() => this.#unsent.add(id, { $case: "resumed", resumed }));
     for (const { channel, payload, isSharded, place } of messages ?? []) {
       this.parts.channels.publish(channel, payload, isSharded, place, this.#audience);
     }
@@ -444,13 +453,27 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
       throw new KvError("too-large", `the pattern is over the limit of ${CHANNEL_NAME_BYTES_MAX} bytes`);
     }
     const given = [...new Set(names.map((name) => readBinary(name)))];
-    const subscriptions = this.parts.channels.census(
-      this.caller,
+    const steps = this.parts.channels.census(this.caller, topic, given, pattern && readBinary(pattern));
+    void this.#finishCensus(id, topic, steps);
+  }
+
+  /** Replies at once, unless the pattern is costly to match. */
+  async #finishCensus(id: number, topic: Topic, steps: ReturnType<Channels["census"]>): Promise<void> {
+    const pacer = new Pacer(this.parts.clock, SLICE_MS);
+    while (!this.#isClosed) {
+      const step = steps.next();
+      if (step.done) return this.#sendCensus(id, topic, step.value);
+      if (pacer.isDue) await pacer.pause();
+    }
+  }
+
+  #sendCensus(id: number, topic: Topic, counts: readonly [name: string, count: number][]): void {
+    const subscriptions = counts.map(([name, count]) => ({
       topic,
-      given,
-      pattern && readBinary(pattern),
-    )
-      .map(([name, count]) => ({ topic, name: bytesFromBinary(name), count, error: undefined }));
+      name: bytesFromBinary(name),
+      count,
+      error: undefined,
+    }));
     this.#unsent.add(
       id,
       { $case: "census", census: { subscriptions, keyspaceEvents: "", places: [] } },
@@ -462,9 +485,8 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
     const { name, channel, payload } = published;
     const bytes = name.length + channel.length + payload.length;
     const isFull = this.#unsent.isFullFor(bytes);
-    if (!isFull) {
-      this.#unsent.add(0, { $case: "published", published }, bytes);
-    } else if (!this.#hasGap) this.#unsent.add(0, { $case: "gap", gap: true });
+    if (!isFull) this.#unsent.add(0, { $case: "published", published }, bytes);
+    else if (!this.#hasGap) this.#unsent.add(0, GAP);
     this.#hasGap = isFull;
   }
 }

@@ -41,7 +41,7 @@ export class RedisService {
   readonly #history: MessageHistory;
 
   constructor(private readonly parts: ServiceParts) {
-    this.#channels = new Channels(parts.memoryGuard);
+    this.#channels = new Channels(parts.clock, parts.memoryGuard);
     this.#waits = new KeyWaits(parts.engine, parts.ownership);
     this.#history = new MessageHistory(parts.engine, parts.ownership, parts.memoryGuard);
     parts.ownership.onEnd((slot) => this.#tracking.forEach((tracked) => tracked.ended(slot)));

@@ -503,7 +503,7 @@ export class Run implements RunHooks {
         this.spend(2 + (message.length >> 8));
         this.messages.publish({ channel, payload: message, isSharded: isSharded === true });
         this.checkSize();
-        return subscribers().count(channel, isSharded);
+        return subscribers().count(channel, isSharded === true, (fuel) => this.spend(fuel));
       },
       notify: (kind, event, space, key, expiredFields) => {
         if (expiredFields !== undefined) this.messages.count(this.parts.expired, expiredFields);

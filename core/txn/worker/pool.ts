@@ -1,9 +1,11 @@
 /** The workers of a node. Their threads start on demand, and end when they are idle, which frees their memory. */
 
 import { UserRights } from "../../acl/rights.ts";
+import { isSteps } from "../../keyspace/steps.ts";
 import { assert, known } from "../../platform/assert.ts";
 import { lengthOf } from "../../platform/bytes.ts";
 import { type ErrorReason, KvError } from "../../platform/errors.ts";
+import { Pacer, SLICE_MS } from "../../platform/pacer.ts";
 import type { Cancel, Thread, World } from "../../platform/ports.ts";
 import { errorToDetail } from "../../rpc/errors.ts";
 import { outOfMemory } from "./execution.ts";
@@ -208,7 +210,10 @@ class PooledWorker {
     const { clock } = this.parts;
     const handlers: { [K in keyof Requests]: (...args: Parameters<Requests[K]>) => unknown } = {
       upload: () => running.upload.next().value,
-      subscribers: (channel, isSharded) => source.subscribers.count(channel, isSharded),
+      subscribers: (channel, isSharded) => {
+        const count = source.subscribers.count(channel, isSharded, () => {});
+        return isSteps(count) ? new Pacer(clock, SLICE_MS).run(count) : count;
+      },
       wants: (kind) => source.subscribers.wants(kind),
       memory: (neededBytes, wantedBytes) => this.#reservation!.grow(neededBytes, wantedBytes),
       query: async (queries) => {

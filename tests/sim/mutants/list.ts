@@ -23,6 +23,7 @@ import { CLOCK_MUTANTS } from "./clocks.ts";
 import { CLUSTER_MUTANTS } from "./cluster.ts";
 import { COMPATIBILITY_MUTANTS } from "./compatibility.ts";
 import { COLLECTION_MUTANTS } from "./collections.ts";
+import { COSTLY_TEXT_MUTANTS } from "./costly_texts.ts";
 import { DIFFERENCE_MUTANTS } from "./differences.ts";
 import { DATABASE_MUTANTS } from "./databases.ts";
 import { FIELD_TTL_MUTANTS } from "./field_ttls.ts";
@@ -130,6 +131,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CLOCK_MUTANTS,
   ...SICK_MUTANTS,
   ...SECOND_FAULT_MUTANTS,
+  ...COSTLY_TEXT_MUTANTS,
   ...SHARD_PORT_MUTANTS,
   ...SHARED_CONNECTION_MUTANTS,
   ...REDIS_ORDER_MUTANTS,

@@ -2,6 +2,8 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { UserRights } from "../../../core/acl/rights.ts";
+import { finished } from "../../../core/keyspace/steps.ts";
+import { TestClock } from "../fixtures/clock.ts";
 import { Audience, Channels } from "../../../core/node/redis/channels.ts";
 import { Surveys } from "../../../core/node/redis/surveys.ts";
 import { NamedClients } from "../../../core/node/redis/named_clients.ts";
@@ -61,7 +63,7 @@ function open(caller: Caller = MEMBER) {
   const state = { takesMore: true, isPaused: false, waits: 0 };
   const running = [] as BatchWaiter[];
   const events = [] as RedisEvent[];
-  const channels = new Channels();
+  const channels = new Channels(new TestClock());
   const parts: ConnectionParts = {
     engine: { changedLsn: () => 0 },
     ownership: { owners: new Map() },
@@ -188,7 +190,7 @@ Deno.test("a front end that does not read gets a gap and errors instead of unbou
 });
 
 Deno.test("a channel has the rights of a key of its name, and a notification those of its key", () => {
-  const channels = new Channels();
+  const channels = new Channels(new TestClock());
   const got = [] as string[];
   const ann = new Audience(
     ANN,
@@ -209,12 +211,15 @@ Deno.test("a channel has the rights of a key of its name, and a notification tho
     channels.notify("$", "set", 0, `${user}:k`);
   }
   assertEquals(got, ["ann:news hi", "__keyevent@0__:set ann:k"]);
-  assertEquals([channels.count("bob:news"), channels.census(ANN, Topic.CHANNEL, ["bob:news"])], [2, []]);
+  assertEquals([
+    channels.count("bob:news", false, () => {}),
+    finished(channels.census(ANN, Topic.CHANNEL, ["bob:news"])),
+  ], [2, []]);
 });
 
 Deno.test("the patterns of a front end are bounded, and unsubscribing makes space", () => {
   for (const [bytes, limit] of [[128, 131_072], [384, 512]] as const) {
-    const channels = new Channels({ budgetBytes: 512 << 20 });
+    const channels = new Channels(new TestClock(), { budgetBytes: 512 << 20 });
     const audience = new Audience(MEMBER, () => {});
     let count = 0;
     while (channels.set(audience, Topic.PATTERN, `${count}*`.padEnd(bytes), 1) === undefined) count++;
@@ -225,7 +230,7 @@ Deno.test("the patterns of a front end are bounded, and unsubscribing makes spac
 });
 
 Deno.test("a larger memory budget allows more subscriptions", () => {
-  const channels = new Channels({ budgetBytes: 2 ** 31 });
+  const channels = new Channels(new TestClock(), { budgetBytes: 2 ** 31 });
   const audience = new Audience(MEMBER, () => {});
   let count = 0;
   while (channels.set(audience, Topic.CHANNEL, `${count}`.padEnd(4096 - 128), 1) === undefined) count++;

@@ -1,0 +1,87 @@
+/** Keeps messages in order while the patterns of one of them take too long to match for one turn. */
+
+import { Pacer, SLICE_MS } from "../../platform/pacer.ts";
+import type { Clock } from "../../platform/ports.ts";
+import type { PatternSearch } from "./pattern_index.ts";
+
+/** The fuel for matching that each message has by itself. Ordinary patterns need less, so their messages never wait. */
+const OWN_FUEL = 10;
+/** The fuel beyond that, which the messages of one turn share. */
+const TURN_FUEL = 5000;
+const STEP_FUEL = 500;
+/** When this many bytes wait, the messages come faster than they can be matched. */
+const WAITING_BYTES_MAX = 16 << 20;
+/** What a waiting delivery takes in memory, besides its texts. */
+const DELIVERY_BYTES = 512;
+
+/** The sending of one message. */
+export interface Delivery {
+  /** Finds the patterns that match its channel, if any could. */
+  readonly search?: PatternSearch | undefined;
+  /** The size of a message, or 0 for a reply that must follow the messages before it. */
+  readonly bytes: number;
+  /** Sends it, once the search has ended. */
+  send(): void;
+}
+
+/** Sends each message at once if it can, and otherwise in slices. */
+export class Deliveries {
+  /** The deliveries that wait, oldest first. The search of the first one may have begun. */
+  readonly #waiting = new Set<Delivery>();
+  #waitingBytes = 0;
+  #isWorking = false;
+  /** What is left of `TURN_FUEL`. */
+  #turnFuel = TURN_FUEL;
+
+  /** @param dropped is called when the waiting messages were too many, and are lost */
+  constructor(private readonly clock: Clock, private readonly dropped: () => void) {}
+
+  /** Whether some messages have committed, and are not sent yet. */
+  get isBehind(): boolean {
+    return this.#waiting.size > 0;
+  }
+
+  add(delivery: Delivery): void {
+    if (!this.isBehind && this.#endsNow(delivery.search)) return delivery.send();
+    if (this.#waitingBytes > WAITING_BYTES_MAX) this.#drop();
+    this.#waiting.add(delivery);
+    this.#waitingBytes += DELIVERY_BYTES + delivery.bytes;
+    if (!this.#isWorking) void this.#work();
+  }
+
+  #endsNow(search: PatternSearch | undefined): boolean {
+    if (search === undefined) return true;
+    search.advance(OWN_FUEL);
+    if (search.isDone || this.#turnFuel <= 0) return search.isDone;
+    if (this.#turnFuel === TURN_FUEL) this.clock.afterTurn(() => this.#turnFuel = TURN_FUEL);
+    this.#turnFuel -= Math.max(1, search.advance(this.#turnFuel));
+    return search.isDone;
+  }
+
+  /** Drops the waiting messages. The replies among them are still sent, before the loss is reported. */
+  #drop(): void {
+    const replies = [...this.#waiting].filter(({ bytes }) => bytes === 0);
+    this.#waiting.clear();
+    this.#waitingBytes = 0;
+    for (const reply of replies) reply.send();
+    this.dropped();
+  }
+
+  async #work(): Promise<void> {
+    this.#isWorking = true;
+    const pacer = new Pacer(this.clock, SLICE_MS);
+    await pacer.pause();
+    for (const delivery of this.#waiting) {
+      const { search } = delivery;
+      while (search?.isDone === false && this.#waiting.has(delivery)) {
+        search.advance(STEP_FUEL);
+        if (pacer.isDue) await pacer.pause();
+      }
+      if (!this.#waiting.delete(delivery)) continue;
+      this.#waitingBytes -= DELIVERY_BYTES + delivery.bytes;
+      delivery.send();
+      if (pacer.isDue) await pacer.pause();
+    }
+    this.#isWorking = false;
+  }
+}
