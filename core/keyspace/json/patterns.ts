@@ -5,6 +5,7 @@ import { bytesFromBinary } from "../../platform/bytes.ts";
 import { LazyLibrary } from "../library.ts";
 import { unicodeClassesFuel, withUnicodeClasses } from "./unicode_classes.ts";
 import type { Surroundings } from "./surroundings.ts";
+import { FRAME_LENGTH, framedPattern, framedText, hasWordBoundary } from "./word_boundaries.ts";
 
 export const RE2 = new LazyLibrary("regular expression", () => import("re2js"));
 
@@ -21,6 +22,9 @@ const KEPT_MAX = 16;
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
+/** How RE2 gets a pattern: as it is, with classes that cover Unicode, or also framed (see `word_boundaries.ts`). */
+type Form = "ascii" | "unicode" | "framed";
+
 /** The compiled patterns of one path. */
 export class Patterns {
   /** A cache of compiled patterns, with null for a malformed one. */
@@ -30,23 +34,27 @@ export class Patterns {
 
   /** Whether the pattern matches anywhere in the text. Both are binary strings of UTF-8. A malformed pattern matches nothing. */
   isFound(pattern: string, text: string): boolean {
-    const isAscii = !/[\v\x80-\xff]/.test(text);
-    const compiled = this.#get(pattern, isAscii ? "ascii" : "unicode");
+    const form = formFor(pattern, text);
+    // Rewriting could make a malformed pattern well-formed.
+    if (form === "framed" && this.#get(pattern, "ascii") === null) return false;
+    const compiled = this.#get(pattern, form);
     if (compiled === null) return false;
-    this.context.spend(1 + text.length * compiled.programSize() / STEPS_PER_FUEL);
-    return compiled.test(isAscii ? text : decoded(text));
+    const length = text.length * (form === "framed" ? FRAME_LENGTH : 1);
+    this.context.spend(1 + length * compiled.programSize() / STEPS_PER_FUEL);
+    if (form === "ascii") return compiled.test(text);
+    return compiled.test(form === "framed" ? framedText(decoded(text)) : decoded(text));
   }
 
-  /** @param classes what `\w` and its kin must cover. RE2's own do for ASCII text without a vertical tab */
-  #get(pattern: string, classes: "ascii" | "unicode"): RE2JS | null {
+  #get(pattern: string, form: Form): RE2JS | null {
     const kept = this.#compiled ??= new Map();
-    const name = `${classes} ${pattern}`;
+    const name = `${form} ${pattern}`;
     if (kept.has(name)) return kept.get(name)!;
     const { RE2JS, RE2JSException } = RE2.get(this.context);
-    this.context.spend(compilingFuel(pattern) + (classes === "ascii" ? 0 : unicodeClassesFuel(pattern)));
+    this.context.spend(compilingFuel(pattern) * (form === "framed" ? FRAME_LENGTH : 1));
+    if (form !== "ascii") this.context.spend(unicodeClassesFuel(pattern));
     let compiled: RE2JS | null = null;
     try {
-      compiled = RE2JS.compile(classes === "ascii" ? decoded(pattern) : withUnicodeClasses(decoded(pattern)));
+      compiled = RE2JS.compile(rewritten(decoded(pattern), form));
     } catch (error) {
       if (!(error instanceof RE2JSException)) throw error;
     }
@@ -54,6 +62,17 @@ export class Patterns {
     kept.set(name, compiled);
     return compiled;
   }
+}
+
+/** Returns the cheapest form that gives Redis' result. RE2's `\s` also lacks the vertical tab. */
+function formFor(pattern: string, text: string): Form {
+  if (!/[\v\x80-\xff]/.test(text)) return "ascii";
+  return hasWordBoundary(pattern) ? "framed" : "unicode";
+}
+
+function rewritten(pattern: string, form: Form): string {
+  if (form === "ascii") return pattern;
+  return form === "framed" ? framedPattern(withUnicodeClasses(pattern)) : withUnicodeClasses(pattern);
 }
 
 function decoded(bytes: string): string {

@@ -9,7 +9,7 @@ const MEMBERS: Readonly<Record<string, string>> = {
   w: "\\x{200c}\\x{200d}\\p{Alphabetic}\\p{M}\\p{Nd}\\p{Pc}",
 };
 /** Matches the members of `\w`. */
-const WORD_CHARACTER = /[\p{Join_Control}\p{Alphabetic}\p{M}\p{Nd}\p{Pc}]/u;
+export const WORD_CHARACTER = /[\p{Join_Control}\p{Alphabetic}\p{M}\p{Nd}\p{Pc}]/u;
 /** The ranges of code points, from the first to before the second, in which Unicode has any such character. */
 const USED_PLANES = [[0, 0x40000], [0xe0000, 0xe1000]] as const;
 /** Matches an escape, a class such as `[:alpha:]`, or a bracket. */

@@ -206,6 +206,26 @@ Deno.test("the opposite classes of a regular expression know Unicode within brac
   }
 });
 
+Deno.test("a regular expression finds the boundaries of words in any script", () => {
+  const kv = new MemoryKeyspace();
+  const texts = ["un été", "sétérée", "café", "да\nнет", "1+1 é_"];
+  kv.call("json.set", "k", "$", binaryFromText(JSON.stringify(texts)));
+  const cases = {
+    "\\bété\\b": [0],
+    "\\Bété\\B": [1],
+    "caf\\b": [],
+    "(?i)\\b(?P<word>CAF[^\\W\\d]|Н.{2})\\b": [2, 3],
+    "(?m)^\\p{Cyrillic}{2}\\b$": [3],
+    "^\\Q1+1\\E\\b\\x20\\x{e9}\\B": [4],
+    "\\b_": [],
+    "\\b)(": [],
+  };
+  for (const [pattern, expected] of Object.entries(cases)) {
+    const found = kv.call("json.get", "k", binaryFromText(`$[?(@ =~ ${JSON.stringify(pattern)})]`)) as string;
+    assertEquals(found, binaryFromText(JSON.stringify(expected.map((i) => texts[i]))), pattern);
+  }
+});
+
 Deno.test("a regular expression in a JSON path takes linear time, and knows Unicode", () => {
   const kv = new MemoryKeyspace();
   const matching = (pattern: string) => kv.call("json.strlen", "k", `$[?(@ =~ ${JSON.stringify(pattern)})]`);
