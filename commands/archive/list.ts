@@ -4,7 +4,7 @@ import { commandBackTo } from "./copyable.ts";
 import { openCatalog, windowOf } from "./source.ts";
 import { columnsText } from "../framework/columns.ts";
 import { type Context, ExitCode, printResult } from "../framework/command.ts";
-import type { Moment } from "../../core/archive/format/log.ts";
+import { isUndercounted, type Moment } from "../../core/archive/format/log.ts";
 import { type Timeline, timelineOf } from "../../core/archive/inspection/timeline.ts";
 import { describeMoment, describeStep, describeTime } from "../../core/archive/reading/describe.ts";
 import { duration } from "../../core/platform/quantities.ts";
@@ -48,7 +48,7 @@ function textOf(timeline: Timeline): string {
       since("writes"),
       since("deletes"),
       String(keys),
-      notesOn(moment, timeline),
+      notesOn(moment, points[i - 1] ?? moment, timeline),
     ];
   });
   return `${url}: ${isEncrypted ? "an encrypted" : "an"} archive of the cluster ${clusterId}\n` +
@@ -57,7 +57,8 @@ function textOf(timeline: Timeline): string {
     columnsText([["CUT", "TIME", "WRITES", "DELETES", "KEYS", ""], ...rows]);
 }
 
-function notesOn({ cut }: Moment, { marks, gaps, steps }: Timeline): string {
+function notesOn(moment: Moment, previous: Moment, { marks, gaps, steps }: Timeline): string {
+  const { cut } = moment;
   const step = steps.find(({ after }) => after.cut === cut);
   const gapNotes = gaps.filter(({ after }) => after.cut === cut).map(({ before, after, isBreak }) =>
     isBreak
@@ -67,7 +68,10 @@ function notesOn({ cut }: Moment, { marks, gaps, steps }: Timeline): string {
   const markNotes = marks.filter((mark) => mark.cut === cut).map(({ name, isFinal, isVoid }) =>
     `${isVoid ? "void " : ""}${isFinal ? "final " : ""}mark ${name}`
   );
-  return [...gapNotes, ...step === undefined ? [] : [describeStep(step)], ...markNotes].join(", ");
+  const countNotes = isUndercounted(previous, moment) ? ["at least these counts"] : [];
+  return [...countNotes, ...gapNotes, ...step === undefined ? [] : [describeStep(step)], ...markNotes].join(
+    ", ",
+  );
 }
 
 function documentOf(
@@ -86,6 +90,7 @@ function documentOf(
         ...brief(moment),
         writes: moment.writes - previous.writes,
         deletes: moment.deletes - previous.deletes,
+        ...isUndercounted(previous, moment) && { atLeast: true },
       };
     }),
     marks: marks.map(({ name, moment, isFinal = false, isVoid }) => ({

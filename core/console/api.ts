@@ -272,6 +272,8 @@ export interface ArchiveMoment {
   readonly keys: number;
   readonly writes: number;
   readonly deletes: number;
+  /** The counts since a cut before this one are lower bounds. */
+  readonly listedAt?: number;
 }
 
 /**

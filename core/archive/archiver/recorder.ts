@@ -249,7 +249,12 @@ export class Recorder {
   }
 
   #openRound(): void {
-    this.#round = new OpenRound(this.appender, this.context.limits.objectBytes, this.#last?.flushRecord);
+    this.#round = new OpenRound(
+      this.appender,
+      this.context.limits.objectBytes,
+      this.#last?.flushRecord,
+      this.#places,
+    );
   }
 
   #ask(): void {
@@ -359,6 +364,7 @@ export class Recorder {
       keys: found.keys,
       writes: open.writes,
       deletes: open.deletes,
+      hasListings: (last !== undefined && open.listed.size > 0) || undefined,
       flushRecord: open.flushes?.last ?? last?.flushRecord,
       flush: this.#flushIn(open, timing, places.length),
       nextVersion: Math.max(

@@ -66,9 +66,11 @@ export interface Cut {
   readonly places: readonly Place[];
   /** How many keys the cluster had. */
   readonly keys: number;
-  /** How many keys this round has written, and how many it has deleted. Listings and pages do not count. */
+  /** How many keys this round has written, and how many it has deleted. Pages do not count. */
   readonly writes: number;
   readonly deletes: number;
+  /** Whether a round after the first lists a slot, so that those counts are lower bounds. Release 0.8 does not say. */
+  readonly hasListings?: boolean | undefined;
   /**
    * The count and time of the cluster's FLUSHALL and FLUSHDB commands up to this cut. A different value at the next cut
    * shows a new flush. Undefined if the archiver has seen no flush.
@@ -137,6 +139,13 @@ export interface Moment {
   /** The number of keys written in all rounds through this cut. `deletes` is the same sum for deletes. */
   readonly writes: number;
   readonly deletes: number;
+  /** The newest cut through this one that `hasListings`. */
+  readonly listedAt?: number;
+}
+
+/** Whether more may have been written and deleted between two moments than their sums show. */
+export function isUndercounted(before: Moment, after: Moment): boolean {
+  return (after.listedAt ?? 0) > before.cut;
 }
 
 /** The numbers of a finished round's first and last object. */
@@ -312,7 +321,8 @@ function momentAfter(before: Moment | undefined, number: number, cut: Cut): Mome
   assert(before !== undefined || cut.users !== undefined, "the first cut has the users");
   const writes = (before?.writes ?? 0) + cut.writes;
   const deletes = (before?.deletes ?? 0) + cut.deletes;
-  return { cut: number, atMs: cut.atMs, keys: cut.keys, writes, deletes };
+  const listedAt = cut.hasListings ? number : before?.listedAt;
+  return { cut: number, atMs: cut.atMs, keys: cut.keys, writes, deletes, ...listedAt && { listedAt } };
 }
 
 function markAt(newest: Moment | undefined, mark: NonNullable<Draft["marks"]>[number]): Mark {

@@ -108,6 +108,17 @@ Deno.test("kv archive list: shows writes, deletes, marks, gaps and holes", async
   );
 });
 
+Deno.test("kv archive list: marks the row whose counts are lower bounds", async () => {
+  using archive = new Inspected();
+  for (const hasListings of [undefined, undefined, true, undefined]) {
+    await archive.written.round({ a: "1" }, {}, { hasListings });
+  }
+  const rows = (await archive.kv("archive", "list", "URL")).out.split("\n").slice(5, 9);
+  assertEquals(rows.map((row) => row.endsWith("at least these counts")), [false, false, true, false]);
+  const { out } = await archive.kv("archive", "list", "URL", "--limit", "2", "--output", "json");
+  assertEquals(JSON.parse(out).moments.map(({ atLeast }: { atLeast?: true }) => atLeast), [undefined, true]);
+});
+
 Deno.test("kv archive verify: names each object that is missing or damaged", async () => {
   using archive = new Inspected();
   const { store } = archive.written;
