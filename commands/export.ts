@@ -26,6 +26,7 @@ const URL_FLAGS = [
   flag("no-compare", "with --final: do not read the keys back"),
   flag("compare-all", "with --final: compare all keys under the seal, while no client can write"),
   flag("replace", "for a URL: overwrite its keys, and delete those that only it has"),
+  flag("replace-users", "with --final, to a kv: remove the users, passwords and rights that only it has"),
   ...endpointFlags("target"),
 ];
 
@@ -52,7 +53,8 @@ Versions, users and settings are not copied.
 --follow --final moves the cluster while clients still write, and reads back each key that it copies.
 When it has caught up, it seals the cluster, which then refuses writes. It copies the rest, and exits
 with 0: switch the clients then. A target that is kv gets the users and settings that it lacks, and
-gives out only higher versions than this cluster has.
+gives out only higher versions than this cluster has. The export names each user, password and token
+that only the target has; --replace-users removes them, except for the export's own login.
 After a failure or Ctrl-C it unseals the cluster, and exits with 4, or with 1 if keys differ. If it
 was killed, run kv admin unseal.`,
   examples: [
@@ -60,7 +62,7 @@ was killed, run kv admin unseal.`,
     "kv export user: --db 0 > users.jsonl",
     "kv export --format rdb > dump.rdb",
     "kv export redis://127.0.0.1:6380 --follow",
-    "kv export redis://127.0.0.1:6380 --follow --final --pause-max 1s",
+    "kv export redis://127.0.0.1:6380 --follow --final --replace-users --pause-max 1s",
   ],
   arity: [0, 1],
   flags: [

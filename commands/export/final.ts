@@ -1,6 +1,6 @@
 /** `kv export URL --follow --final`: moves the cluster, and leaves it sealed only if the target has all its writes. */
 
-import { copy, openTarget, RETRY_MS } from "./copy.ts";
+import { copy, type Destination, openTarget, RETRY_MS } from "./copy.ts";
 import { Setup } from "./setup.ts";
 import { compareWith } from "../compare.ts";
 import { type Context, ExitCode } from "../framework/command.ts";
@@ -10,11 +10,11 @@ import { countBoth, countKeys, type CountParts } from "../../core/bulk/outbound/
 import { FinalExport, type FinalListener } from "../../core/bulk/outbound/final.ts";
 import { KeysDiffer } from "../../core/bulk/outbound/verifier.ts";
 import type { Client } from "../../core/client/api.ts";
-import { keyOfName, spaceOfName } from "../../core/keyspace/rows.ts";
+import { keyOfName, type RowName, spaceOfName } from "../../core/keyspace/rows.ts";
 import { Bug, known } from "../../core/platform/assert.ts";
 import { bytesFromBinary } from "../../core/platform/bytes.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
-import { duration } from "../../core/platform/quantities.ts";
+import { duration, size } from "../../core/platform/quantities.ts";
 import { systemClock, systemRandom } from "../../core/platform/system.ts";
 import { addressOf } from "../../core/remote/endpoint.ts";
 import { openRedis } from "../../core/remote/redis/source.ts";
@@ -23,11 +23,12 @@ import type { RedisTarget, TargetOptions } from "../../core/remote/redis/target.
 const AGAIN = "Keep the clients on this cluster, and run this again with --replace";
 const CALLING_OFF = "calling off the move; a second signal stops at once, and may leave the cluster sealed";
 
-export function moveCluster(context: Context, client: Client, options: TargetOptions): Promise<number> {
-  return new Move(context, client, options).run();
+export function moveCluster(context: Context, client: Client, destination: Destination): Promise<number> {
+  return new Move(context, client, destination).run();
 }
 
 class Move {
+  readonly #options: TargetOptions;
   readonly #address: string;
   readonly #stop = new AbortController();
   readonly #setup: Setup;
@@ -35,16 +36,22 @@ class Move {
   #target: RedisTarget | undefined;
   #hangUp: Promise<void> | undefined;
   #sealedMs = 0;
+  /** The keys that have been named as holding the move up. */
+  readonly #namedKeys = new Set<RowName>();
   /** The number of keys that the last checks have found, if the move verifies keys. */
   #keys: number | undefined;
 
   constructor(
     private readonly context: Context,
     private readonly client: Client,
-    private readonly options: TargetOptions,
+    private readonly destination: Destination,
   ) {
-    this.#address = addressOf(options.endpoint);
-    this.#setup = new Setup((line) => context.io.err(line));
+    const { endpoint } = this.#options = destination.options;
+    this.#address = addressOf(endpoint);
+    this.#setup = new Setup((line) => context.io.err(line), {
+      replacesUsers: context.flags.boolean("replace-users"),
+      password: endpoint.password,
+    });
   }
 
   /** Makes one attempt after another, for as long as they fail by outages. Resolves with the exit code. */
@@ -59,7 +66,7 @@ class Move {
         signal,
         clock: systemClock,
         exporter: systemRandom.uuid(),
-        timeoutMs: this.options.timeoutMs,
+        timeoutMs: this.#options.timeoutMs,
         pauseMaxMs: flags.duration("pause-max"),
         checks: { rehearse: () => this.#check(countBoth), run: () => this.#checkSealed() },
         listener: this.#listener,
@@ -91,6 +98,16 @@ class Move {
       this.context.io.err(
         `writes would pause for about ${duration(pauseMs)}, which is over --pause-max. The copy goes on`,
       ),
+    heldUp: ({ name, bytes, isWhole }) => {
+      if (this.#namedKeys.has(name)) return;
+      this.#namedKeys.add(name);
+      const what = isWhole ? `all of it, ${size(bytes)}` : `${size(bytes)} of its changes`;
+      this.context.io.err(
+        `the key ${
+          shownName(name)
+        } holds the move up: the last round copied ${what}. Write to it less, or raise --pause-max`,
+      );
+    },
     sealing: (pauseMs) => {
       const { io, flags } = this.context;
       // Until now a hang-up leaves no seal behind, and nohup may ignore it.
@@ -104,7 +121,7 @@ class Move {
       this.context.io.err("sealed: this cluster refuses writes. Copying the rest");
     },
     postponed: () => {
-      this.#target?.limitSilence(this.options.timeoutMs);
+      this.#target?.limitSilence(this.#options.timeoutMs);
       this.context.io.err("unsealed: the rest takes too long for --pause-max. The copy goes on");
     },
   };
@@ -122,15 +139,20 @@ class Move {
   }
 
   async #attempt(final: FinalExport): Promise<number> {
-    const { context, client, options } = this;
+    const { context, client, destination } = this;
     const { flags, io } = context;
     const { signal } = this.#stop;
     signal.throwIfAborted();
-    using target = this.#target = await openTarget(context, options, signal);
+    using target = this.#target = await openTarget(context, destination, signal);
     if (target.versioned !== undefined) await final.raiseVersions(target.versioned);
     this.#setup.noteServers(await client.status());
     await this.#setup.align(await client.admin.latestRing(), target.firstServer);
-    await copy(context, client, target, { stop: final, signal, verifies: this.#verifies });
+    await copy(context, client, target, {
+      stop: final,
+      lease: destination.lease,
+      signal,
+      verifies: this.#verifies,
+    });
     if (flags.boolean("compare-all")) {
       const code = await this.#compareAll();
       if (code !== ExitCode.done) return code;
@@ -151,14 +173,14 @@ class Move {
   async #check(count: (parts: CountParts) => Promise<unknown>): Promise<void> {
     const { client } = this;
     const target = known(this.#target, "a copy has its target");
-    const options = { timeoutMs: this.options.timeoutMs, signal: this.#stop.signal };
+    const options = { timeoutMs: this.#options.timeoutMs, signal: this.#stop.signal };
     await this.#setup.align(await client.admin.latestRing(), target.firstServer);
     if (this.#verifies) await count({ client, options, target, address: this.#address });
     await target.settle();
   }
 
   #compareAll(): Promise<number> {
-    const { endpoint } = this.options;
+    const { endpoint } = this.#options;
     const { timeoutMs } = this.context.config;
     return compareWith(this.context, async (warnOfMissedKeys) => ({
       source: await openRedis(endpoint, { timeoutMs, isStill: true, warn: () => {}, warnOfMissedKeys }),
@@ -186,18 +208,21 @@ class Move {
     io.err(
       `This cluster has been sealed for ${sealedFor}, and stays so. To call off the move before they switch, run kv admin unseal`,
     );
+    for (const text of this.#setup.users.differences) io.err(`warning: ${text}`);
     return ExitCode.done;
   }
 
   #reportDifferences({ differences }: KeysDiffer): number {
     const { io, flags } = this.context;
     const list = new KeyList((line) => io.out(`${line}\n`), flags.boolean("verbose"));
-    for (const [name, how] of differences) {
-      list.add(keyName(bytesFromBinary(keyOfName(name)), spaceOfName(name)), how);
-    }
+    for (const [name, how] of differences) list.add(shownName(name), how);
     list.print();
     return ExitCode.differs;
   }
+}
+
+function shownName(name: RowName): string {
+  return keyName(bytesFromBinary(keyOfName(name)), spaceOfName(name));
 }
 
 function isOutage(error: unknown): boolean {

@@ -3,9 +3,11 @@
 import { keyOfName, spaceOfName } from "../../core/keyspace/rows.ts";
 import { RedisTarget, type TargetOptions } from "../../core/remote/redis/target.ts";
 import { UnfitTarget } from "../../core/remote/redis/target_errors.ts";
+import { LimitLease } from "../../core/remote/redis/target_limit.ts";
 import { TargetNodes } from "../../core/remote/redis/target_nodes.ts";
-import { copy, openTarget, RETRY_MS } from "./copy.ts";
+import { copy, type Destination, openTarget, RETRY_MS } from "./copy.ts";
 import { moveCluster } from "./final.ts";
+import { loginsOnlyAt } from "./users.ts";
 import { copyTimeoutMs } from "../bulk/options.ts";
 import { type Context, ExitCode, refuseTyped, UsageError } from "../framework/command.ts";
 import { stopSignal } from "../framework/io.ts";
@@ -27,14 +29,17 @@ const SKEW_MS_MAX = 1000;
 export async function exportToRedis(context: Context, client: Client): Promise<number> {
   const { io, flags, args: [url] } = context;
   const endpoint = endpointOf(url!, flags, "target");
-  const address = addressOf(endpoint);
   if (endpoint.kind !== "redis") throw new UsageError("kv export cannot copy to etcd: name a redis:// URL");
   if (flags.text("format") !== undefined) throw new UsageError("--format is for a file, not for a URL");
   const db = databaseOf(flags) ?? (endpoint.database === undefined ? undefined : 0);
   const isFinal = flags.boolean("final");
   if (isFinal && !flags.boolean("follow")) throw new UsageError("--final needs --follow");
   if (!isFinal) {
-    refuseTyped(context.typed, ["no-compare", "compare-all", "pause-max"], (flag) => `${flag} needs --final`);
+    refuseTyped(
+      context.typed,
+      ["no-compare", "compare-all", "pause-max", "replace-users"],
+      (flag) => `${flag} needs --final`,
+    );
   }
   if (flags.boolean("compare-all")) {
     refuseTyped(
@@ -63,13 +68,28 @@ export async function exportToRedis(context: Context, client: Client): Promise<n
   if (following !== undefined) {
     throw new UsageError("this cluster still follows a Redis: finish that move with REPLICAOF NO ONE");
   }
-  await checkTarget(context, client, options);
-  if (isFinal) return await moveCluster(context, client, options);
+  const { isKv } = await checkTarget(context, client, options);
+  // With one database, the target's others may be in use.
+  await using lease = isKv && db === undefined
+    ? new LimitLease(options, (text) => io.err(`warning: ${text}`))
+    : undefined;
+  return await (isFinal ? moveCluster : copyUntilStopped)(context, client, { options, lease });
+}
+
+async function copyUntilStopped(context: Context, client: Client, destination: Destination): Promise<number> {
+  const { io, flags } = context;
+  const { options, lease } = destination;
+  const address = addressOf(options.endpoint);
   const stop = flags.boolean("follow") ? stopRequest(context) : undefined;
   for (let isFirst = true;; isFirst = false, await systemClock.sleep(RETRY_MS)) {
     try {
-      using target = await openTarget(context, options);
-      if (await copy(context, client, target, { stop }) || stop === undefined) break;
+      using target = await openTarget(context, destination);
+      const isEqual = await copy(context, client, target, { stop, lease });
+      if (stop === undefined) break;
+      if (isEqual) {
+        await warnBeforeSwitch(context, client, target);
+        break;
+      }
       io.err(
         `clients still write to this cluster, so ${address} lacks their latest writes. Stop them, and run this again with --replace`,
       );
@@ -88,6 +108,18 @@ export async function exportToRedis(context: Context, client: Client): Promise<n
   return ExitCode.done;
 }
 
+/** Names what clients will find different at the target, beside the keys. The copy is complete whatever fails here. */
+async function warnBeforeSwitch({ io }: Context, client: Client, target: RedisTarget): Promise<void> {
+  try {
+    await target.warnOfUnbuiltIndexes();
+    const logins = await loginsOnlyAt(target.firstServer, await client.admin.latestRing());
+    for (const text of logins) io.err(`warning: ${text}`);
+  } catch (error) {
+    if (!(error instanceof KvError)) throw error;
+    io.err(`warning: the target may have users and passwords that this cluster lacks: ${error.message}`);
+  }
+}
+
 function beforeCopy(cause: UnfitTarget): KvError {
   return new KvError(cause.code, `${cause.message}. Nothing was copied`, {}, { cause });
 }
@@ -103,10 +135,20 @@ function stopRequest({ io }: Context): AbortSignal {
   return stop.signal;
 }
 
-async function checkTarget({ io, flags }: Context, client: Client, options: TargetOptions): Promise<void> {
+async function checkTarget(
+  { io, flags }: Context,
+  client: Client,
+  options: TargetOptions,
+): Promise<{ isKv: boolean }> {
   using target = new RedisTarget(options);
   await target.open();
   const address = addressOf(options.endpoint);
+  const { isKv } = target.firstServer;
+  if (flags.boolean("replace-users") && !isKv) {
+    throw new UsageError(
+      `--replace-users needs a target that is kv. Leave it out, and remove users at ${address} by hand`,
+    );
+  }
   if (await target.sharesKeys(async (db, key) => await client.databases.describe(db, key) !== undefined)) {
     throw new UsageError(
       `${address} is this cluster itself. --addr names the cluster, and the URL the target`,
@@ -135,4 +177,5 @@ async function checkTarget({ io, flags }: Context, client: Client, options: Targ
   if (skewMs > SKEW_MS_MAX) {
     io.err(`warning: the clock of ${address} is off by ${duration(skewMs)}, and so will the TTLs be`);
   }
+  return { isKv };
 }

@@ -5,6 +5,10 @@ import type { Io } from "../framework/io.ts";
 import type { Applied, Progress } from "../../core/bulk/outbound/copier.ts";
 import type { CopyListener } from "../../core/bulk/outbound/follow.ts";
 import { duration } from "../../core/platform/quantities.ts";
+import { excerpt } from "../../core/platform/text.ts";
+
+/** A wait for a search index is reported once it has lasted this long. */
+const LONG_WAIT_MS = 1000;
 
 export class CopyReport implements CopyListener, Disposable {
   readonly #reading: Bar;
@@ -12,6 +16,8 @@ export class CopyReport implements CopyListener, Disposable {
   /** When the export last finished applying a set of changes to its target, or undefined before the first time. */
   #appliedMs: number | undefined;
   #isEqual = false;
+  /** The search indexes that the export has said it waits for. */
+  readonly #awaited = new Set<string>();
 
   constructor(private readonly io: Io, private readonly address: string, keysExpected: number) {
     this.#reading = new Bar(io, keysExpected);
@@ -24,6 +30,14 @@ export class CopyReport implements CopyListener, Disposable {
   readonly applying: Progress = (pass, done, total) => {
     if (done === 0) this.#pass = new Bar(this.io, total);
     else if (this.#pass?.isLong) this.#pass.show(done, done, ` ${pass}`);
+  };
+
+  readonly building = (name: string, share: number, waitedMs: number): void => {
+    if (waitedMs < LONG_WAIT_MS) return;
+    const { io, address } = this;
+    if (!this.#awaited.has(name)) io.err(`waiting for ${address} to build the search index ${excerpt(name)}`);
+    this.#awaited.add(name);
+    io.progress?.(`building: ${Math.floor(100 * share)} % of ${excerpt(name)}`);
   };
 
   applied({ keys, swept }: Applied, lagMs: number): void {

@@ -13,11 +13,9 @@ import { isClusterNode, systemPsyncPorts, systemSourceNodes } from "../../core/r
 import { type Context, refuseTyped, UsageError } from "../framework/command.ts";
 import { stopSignal } from "../framework/io.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
-import { systemClock } from "../../core/platform/system.ts";
 import { raiseText } from "../../core/ring/maxmemory.ts";
-import { awaitBacklog, awaitMasters, Fenced, type Replayer, unfollow } from "../../core/router/replay.ts";
+import { awaitBacklog, awaitMasters, Fenced, unfollow } from "../../core/router/replay.ts";
 
-const POLL_MS = 50;
 const STILL_READ_ONLY =
   "kv still refuses writes. To go on, run this again; to end it, run kv import --unfollow";
 
@@ -67,19 +65,9 @@ export async function followRedis(context: Context, endpoint: Endpoint): Promise
     }
     throw new KvError("outcome-unknown", `interrupted. ${STILL_READ_ONLY}`);
   }
-  if (!await wasEnded(replayer)) throw new Fenced();
+  const successor = await replayer.successor();
+  if (successor !== undefined && successor.runner !== "none") throw new Fenced();
   status.say(`kv no longer follows ${source}`);
-}
-
-/**
- * Waits until the ring no longer names this process as the one that replays the source Redis' writes. Resolves with
- * true if the cluster has stopped following that Redis, and with false if another process has taken over.
- */
-async function wasEnded({ parts, writer }: Replayer): Promise<boolean> {
-  for (;; await systemClock.sleep(POLL_MS)) {
-    const { following } = await parts.client.ring();
-    if (following?.writer !== writer) return following === undefined || following.runner === "none";
-  }
 }
 
 export async function endFollowing(context: Context): Promise<void> {

@@ -28,13 +28,16 @@ export async function importUsers(context: Context, endpoint: Endpoint): Promise
   );
   if (lines.length === 0) return context.io.err("the source has no users to copy");
   const client = await context.connect();
+  const ring = await client.admin.latestRing();
   // The default user keeps its present passwords, so that the cluster's existing clients can still log in.
-  const kept = [...new Acl(defaultUserOf(await client.admin.latestRing())).passwords].map((hash) =>
-    `#${hash}`
-  );
+  const kept = [...new Acl(defaultUserOf(ring)).passwords].map((hash) => `#${hash}`);
   const declared = declarationsOf(lines).map((each) =>
     each.name === DEFAULT_USER ? { ...each, rules: [...each.rules, ...kept] } : each
   );
   await client.admin.changeUser(requestFor(declared));
   context.io.err(`the users were copied: ${lines.map(({ name }) => name).join(", ")}`);
+  for (const { name } of ring.users ?? []) {
+    if (name === DEFAULT_USER || declared.some((each) => each.name === name)) continue;
+    context.io.err(`warning: only kv has the user ${excerpt(name)}. ACL DELUSER removes it`);
+  }
 }

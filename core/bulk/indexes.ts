@@ -13,7 +13,7 @@ import {
 import { INDEXES_KEY } from "../keyspace/redis/search/row.ts";
 import { readBinary } from "../platform/bytes.ts";
 import { excerpt } from "../platform/text.ts";
-import { createWords, definingCalls, parseStored } from "../keyspace/search/engine.ts";
+import { createWords, definingCalls, parseStored, reportedTuning } from "../keyspace/search/engine.ts";
 
 /** Whether this row of `Space.System` has the definitions of the search indexes. */
 export function isIndexesRow({ key }: Pick<Entry, "key">): boolean {
@@ -45,10 +45,19 @@ export function madePermanent(index: CatalogEntry): CatalogEntry {
   return new CatalogEntry(createWords({ ...index.definition, temporarySeconds: undefined }), index.aliases);
 }
 
-/** Returns the index without the options that change nothing. Not every source keeps them, and Redis adds some itself. */
+/**
+ * Returns the index without what changes nothing, for comparisons. Not every source keeps hints, the order of stop words
+ * or all tuning of a vector field, and FT.INFO adds defaults.
+ */
 export function withoutHints(index: CatalogEntry): CatalogEntry {
-  if (index.problem !== undefined || index.definition.hints.length === 0) return index;
-  return new CatalogEntry(createWords({ ...index.definition, hints: [] }), index.aliases);
+  if (index.problem !== undefined) return index;
+  const { definition } = index;
+  const fields = definition.fields.map(({ vector, ...field }) => ({
+    ...field,
+    vector: vector && { ...vector, tuning: reportedTuning(vector) },
+  }));
+  const stopWords = definition.stopWords && [...new Set(definition.stopWords)].sort();
+  return new CatalogEntry(createWords({ ...definition, fields, stopWords, hints: [] }), index.aliases);
 }
 
 /** The calls that create the index and its aliases. A definition that kv cannot read goes as it is, for the target to judge. */

@@ -7,6 +7,7 @@ import {
   LRM_LEVEL,
   RAISED_MAXMEMORY_LEVEL,
   type Ring,
+  SUSPENSION_LEVEL,
 } from "./ring.ts";
 import { size } from "../platform/quantities.ts";
 import type { SetMaxmemoryRequest } from "../../proto/gen/kv/v1/admin.ts";
@@ -64,10 +65,25 @@ export function withMaxmemory(ring: Ring, change: SetMaxmemoryRequest): Ring | s
  * cannot undo that.
  */
 export function withMaxmemoryAt(ring: Ring, change: SetMaxmemoryRequest, nowMs: number): Ring | string {
+  if (change.isSuspended !== undefined) return withSuspension(ring, change.isSuspended, nowMs);
   const after = withMaxmemory(ring, change);
   if (typeof after === "string" || after === ring || ring.level < CHANGE_TIMES_LEVEL) return after;
   const isByCommand = change.isConfigured === undefined && change.raisedFrom === undefined;
   return isByCommand ? { ...after, maxmemory: { ...after.maxmemory!, setAtMs: Math.floor(nowMs) } } : after;
+}
+
+/** The name in `CONFIG SET kv-maxmemory-suspended yes`, which suspends `maxmemory` for {@link SUSPENSION_MS}. */
+export const MAXMEMORY_SUSPENDED = "kv-maxmemory-suspended";
+/** How long `maxmemory` stays suspended after each renewal. That outlasts a failover of the master. */
+export const SUSPENSION_MS = 20_000;
+
+/** Returns the ring with the suspension of its limit renewed or ended, or a message if that is refused. */
+export function withSuspension(ring: Ring, isSuspended: boolean, nowMs: number): Ring | string {
+  if (!isSuspended || !ring.maxmemory?.bytes) {
+    return ring.maxmemorySuspendedAtMs === undefined ? ring : { ...ring, maxmemorySuspendedAtMs: undefined };
+  }
+  if (ring.level < SUSPENSION_LEVEL) return needsUpgrade("suspending maxmemory");
+  return { ...ring, maxmemorySuspendedAtMs: Math.floor(nowMs) };
 }
 
 function needsUpgrade(what: string): string {

@@ -52,6 +52,8 @@ export const LOGIN_HISTORY_LEVEL = 6;
 export const CHANGE_TIMES_LEVEL = 7;
 /** From this level on, a ring remembers the `maxmemory` that kv has raised. */
 export const RAISED_MAXMEMORY_LEVEL = 5;
+/** From this level on, an export can suspend `maxmemory`. An older owner would go on evicting. */
+export const SUSPENSION_LEVEL = 9;
 /** From this level on, the eviction policy may be `allkeys-lrm` or `volatile-lrm`. An older node would evict nothing. */
 export const LRM_LEVEL = 5;
 /** From this level on, a node invalidates a tracked key that it has no room for, and does not break the stream. */
@@ -179,6 +181,8 @@ export interface Ring {
   readonly formerPrimary?: string | undefined;
   /** After a restore, new writes get versions above this one. It never decreases. Absent means 0. */
   readonly versionsAbove?: number;
+  /** When an export has last suspended `maxmemory`, unless it has ended that. See `SUSPENSION_MS`. */
+  readonly maxmemorySuspendedAtMs?: number | undefined;
   /** Redis' `maxmemory` and its eviction policy. The field is absent until they are first set. */
   readonly maxmemory?: Maxmemory;
   /** Redis' `notify-keyspace-events`. The field is absent until it is first set. */

@@ -82,6 +82,22 @@ export interface ClusterCheckpoint {
    * that no hash slot has moved.
    */
   readonly confirmations: number;
+  /**
+   * The last step of `confirmations` that an import after release 0.8 has made, and the `layoutOf` the masters whose
+   * offsets it has confirmed.
+   */
+  readonly confirmed?: { readonly number: number; readonly layout: string };
+  readonly lastSurvey?: LastSurvey;
+}
+
+/** The import's answer to a switch that has fenced its links off. */
+export interface LastSurvey {
+  /** The writer ID of the switch. */
+  readonly askedBy: string;
+  /** The import's writer ID. It applies nothing of the source under this one. */
+  readonly writer: string;
+  /** Why kv may lack keys, or undefined if it has them all. */
+  readonly doubt: string | undefined;
 }
 
 /** How far the cluster has applied the writes of the source that it follows. It is stored as JSON. */
@@ -108,7 +124,7 @@ export class Replayer {
    * stream, and since then none of its units was fenced off or had an unknown outcome.
    */
   isSettled = false;
-  /** Whether another replayer has taken over applying the followed Redis's stream, so that this one never can again. */
+  /** Whether another replayer has taken over applying the followed Redis's stream, so that this one cannot go on. */
   isReplaced = false;
   /**
    * The checkpoint (how far the followed Redis's stream has been applied) as JSON. While `isSettled` is true, it equals
@@ -130,7 +146,10 @@ export class Replayer {
    */
   constructor(
     readonly parts: ReplayParts,
-    private readonly role: { readonly source: string; readonly runner: "import" | "server" | "none" },
+    private readonly role: {
+      readonly source: string;
+      readonly runner: "import" | "server" | "switch" | "none";
+    },
     replaced: Following | undefined,
   ) {
     this.#writer = replaced?.writer ?? "";
@@ -163,6 +182,21 @@ export class Replayer {
     // Clients have written since the cluster last followed, so a checkpoint that a lost write has left is void.
     if (isFirst && this.#stored !== "") await this.#swap("", 0, []);
     this.isSettled = true;
+  }
+
+  /** Waits until the ring no longer names this writer. Resolves with what it says instead. */
+  async successor(): Promise<Following | undefined> {
+    for (const { client, clock } = this.parts;; await clock.sleep(POLL_MS)) {
+      const { following } = await client.ring();
+      if (following?.writer !== this.#writer) return following;
+    }
+  }
+
+  /** Lets the next {@link takeOver} replace the switch that has fenced this writer off. */
+  reclaimFrom({ writer }: Following): void {
+    this.#writer = writer;
+    this.#proposed = undefined;
+    this.isReplaced = false;
   }
 
   /**

@@ -1,6 +1,7 @@
 /** Applies rounds to a target. After each, the target has what the cluster had at the round's cut. */
 
 import type { Pacer } from "../../platform/pacer.ts";
+import { type HeavyKey, HeavyKeys } from "./heavy_keys.ts";
 import { Layer, Layers, type Spilling, TOMBSTONE } from "./layers.ts";
 import { PATCHES } from "./patch.ts";
 import { type KeyChange, pageIn, type Round } from "./round.ts";
@@ -33,8 +34,12 @@ import type { Clock } from "../../platform/ports.ts";
 import { slotOfKey } from "../../ring/keys.ts";
 import { type Probe, SliceEdits } from "../slices/edits.ts";
 
-/** A collection with fewer members than this is copied whole, because a patch must wait for a reply first. */
+/**
+ * A collection counts as large from this many members, or from this many bytes of commands. A smaller one is copied whole,
+ * because a patch must wait for a reply first.
+ */
 const PATCHED_MEMBERS_MIN = 200;
+const PATCHED_BYTES_MIN = 32 << 10;
 /** The clock is read for progress and pauses once in this many small keys. */
 const KEYS_PER_STEP = 64;
 
@@ -62,6 +67,13 @@ export interface Applied {
   readonly swept: number;
   /** Whether a function library or a search index has changed. */
   readonly hasNewDefinitions: boolean;
+  readonly heavyKeys: readonly HeavyKey[];
+}
+
+/** What the copier remembers of a key. */
+interface Former {
+  readonly row: SavedRow;
+  readonly isLarge: boolean;
 }
 
 /** Writes the changed keys of each round to the target. After a failure it must not be used again. */
@@ -73,12 +85,15 @@ export class Copier implements Disposable {
   readonly #pages: Layers;
   /**
    * The rows of the large keys and of the hashes with TTLs on fields, kept so that their next versions can be compared
-   * with them.
+   * with them. Each row follows a byte that says whether its key is large.
    */
   readonly #roots: Layers;
   readonly #functionRows = new Map<RowName, SavedRow>();
   /** The keys that this round has patched. */
   readonly #patched = new Set<RowName>();
+  #heavyKeys = new HeavyKeys();
+  /** The bytes of the commands for the key that is being copied. */
+  #keyBytes = 0;
   #isFirstRound = true;
   /** Whether the target had no keys before this round, so that none has to be deleted before it is written. */
   #wasEmpty = false;
@@ -102,6 +117,7 @@ export class Copier implements Disposable {
     this.#isFirstRound = false;
     this.#wasEmpty = false;
     this.#patched.clear();
+    this.#heavyKeys = new HeavyKeys();
     const swept = await this.#sweep(round, progress);
     let keys = 0;
     let done = 0;
@@ -116,19 +132,20 @@ export class Copier implements Disposable {
         else this.#functionRows.set(name, row);
         continue;
       }
-      const old = this.#formerRow(name);
+      const old = this.#former(name);
+      this.#keyBytes = 0;
       const calls = this.#smallCalls(change);
       if (calls === undefined) await this.#copyLarge(round, change, old);
       for (const args of calls ?? []) {
-        const room = target.send(name, args);
+        const room = this.#sendNow(name, args);
         if (room !== undefined) await room;
       }
       if (row?.expiresMs !== undefined) {
         await target.send(name, ["PEXPIREAT", keyOfName(name), `${Math.ceil(row.expiresMs)}`]);
       }
-      if (row !== undefined && isRemembered(row)) roots.set(name, encodeRowHead(row), row.value);
-      else if (old !== undefined) roots.set(name, TOMBSTONE);
-      if (!isExpiry(change, old, pacer.clock)) keys++;
+      this.#heavyKeys.add(name, this.#keyBytes, !this.#patched.has(name));
+      this.#remember(roots, change, old);
+      if (!isExpiry(change, old?.row, pacer.clock)) keys++;
     }
     const systemRows = [...this.#functionRows.values()];
     const hasNewLibraries = await target.setLibraries(savedLibraries(systemRows));
@@ -137,7 +154,12 @@ export class Copier implements Disposable {
     await this.#verify(round, progress);
     await pacer.run(roots.seal());
     for (const layers of isUrgent ? [] : [this.#pages, this.#roots]) await pacer.run(layers.compact());
-    return { keys, swept, hasNewDefinitions: hasNewLibraries || hasNewIndexes };
+    return {
+      keys,
+      swept,
+      hasNewDefinitions: hasNewLibraries || hasNewIndexes,
+      heavyKeys: this.#heavyKeys.all,
+    };
   }
 
   [Symbol.dispose](): void {
@@ -195,7 +217,7 @@ export class Copier implements Disposable {
   }
 
   /** Writes a key that has a type, and leaves it without a TTL. */
-  async #copyLarge(round: Round, change: KeyChange, old: SavedRow | undefined): Promise<void> {
+  async #copyLarge(round: Round, change: KeyChange, old: Former | undefined): Promise<void> {
     const { name } = change;
     const row = change.row!;
     try {
@@ -220,13 +242,23 @@ export class Copier implements Disposable {
       changes: () => round.changes().filter(({ name }) => spaceOfName(name) !== Space.System),
       stored: (change) => this.#stored(change),
       versions: (change) => this.#patched.has(change.name) ? this.#versions(round, change) : undefined,
+      reread: (name, bytes) => this.#heavyKeys.add(name, bytes, true),
     }, (done) => progress("verified", done, round.keys.size));
   }
 
-  /** Returns the row that a key had before this round, if it is one of those that are kept. */
-  #formerRow(name: RowName): SavedRow | undefined {
+  /** Keeps the row of the key that has just been copied, if a later round may need it. */
+  #remember(roots: Layer, { name, row }: KeyChange, old: Former | undefined): void {
+    const isLarge = row !== undefined && hasPatch(row) &&
+      (this.#patched.has(name) || this.#keyBytes >= PATCHED_BYTES_MIN || hasManyMembers(row));
+    if (row !== undefined && (isLarge || firstDeadlineOf(row) !== undefined)) {
+      roots.set(name, String.fromCharCode(Number(isLarge)) + readBinary(encodeRowHead(row)), row.value);
+    } else if (old !== undefined) roots.set(name, TOMBSTONE);
+  }
+
+  /** Returns what a key was before this round, if it is one of those that are kept. */
+  #former(name: RowName): Former | undefined {
     const content = this.#roots.get(name, 1);
-    return content && decodeRow(name, content);
+    return content && { row: decodeRow(name, content.subarray(1)), isLarge: content[0] === 1 };
   }
 
   /** Returns the content of a row with a type, by the pages as they were `roundsAgo`: 0 or 1. */
@@ -237,7 +269,7 @@ export class Copier implements Disposable {
   #versions({ pages }: Round, change: KeyChange): Versions {
     const { name, slot } = change;
     return {
-      old: this.#stored({ slot, row: this.#formerRow(name) }, 1),
+      old: this.#stored({ slot, row: this.#former(name)?.row }, 1),
       now: this.#stored(change),
       isWritten: (page) => pages.has(pageIn(slot, page)),
     };
@@ -259,8 +291,13 @@ export class Copier implements Disposable {
   }
 
   #send(name: RowName, args: Args): Promise<void> | void {
-    const { pacer, target } = this.parts;
-    return pacer.isDue ? pacer.pause().then(() => target.send(name, args)) : target.send(name, args);
+    const { pacer } = this.parts;
+    return pacer.isDue ? pacer.pause().then(() => this.#sendNow(name, args)) : this.#sendNow(name, args);
+  }
+
+  #sendNow(name: RowName, args: Args): Promise<void> | void {
+    for (const { length } of args) this.#keyBytes += length;
+    return this.parts.target.send(name, args);
   }
 }
 
@@ -274,18 +311,12 @@ function namingDamage({ type, key, space }: SavedRow, cause: unknown): unknown {
 
 const membersOf = ({ value }: SavedRow) => decodeHead(value).roots[0].count;
 
-function isLarge(row: SavedRow): boolean {
-  if (row.type === undefined || !(row.type in PATCHES)) return false;
-  return row.type === LONG_STRING || membersOf(row) >= PATCHED_MEMBERS_MIN;
-}
+const hasPatch = ({ type }: SavedRow) => type !== undefined && type in PATCHES;
+const hasManyMembers = (row: SavedRow) => row.type === LONG_STRING || membersOf(row) >= PATCHED_MEMBERS_MIN;
 
-function isRemembered(row: SavedRow): boolean {
-  return isLarge(row) || firstDeadlineOf(row) !== undefined;
-}
-
-function isPatchable(old: SavedRow, row: SavedRow): boolean {
+function isPatchable({ row: old, isLarge }: Former, row: SavedRow): boolean {
   const { id } = decodeHead(row.value);
-  return isLarge(old) && old.type === row.type && id !== "" && id === decodeHead(old.value).id;
+  return isLarge && old.type === row.type && id !== "" && id === decodeHead(old.value).id;
 }
 
 /**

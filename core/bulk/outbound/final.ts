@@ -1,5 +1,6 @@
 /** Ends an export so that the target has every acknowledged write, although clients still try to write. */
 
+import type { HeavyKey } from "./heavy_keys.ts";
 import { nextVersion, versionFloor } from "../backup/versions.ts";
 import { servedSlots } from "../served_slots.ts";
 import { abortable, onAbort } from "../../client/abort.ts";
@@ -34,6 +35,8 @@ export interface VersionedTarget {
 export interface FinalListener {
   /** The pause would be too long, so the copy goes on. */
   waiting(pauseMs: number): void;
+  /** A round after the first has taken too long, and much of it went to this key. */
+  heldUp(key: HeavyKey): void;
   /** Blocking pops are about to be stopped. */
   sealing(pauseMs: number): void;
   sealed(): void;
@@ -125,13 +128,14 @@ export class FinalExport {
   }
 
   /** Takes the next step, once the target has all changes up to this cut, and decides whether the copy is complete. */
-  async afterRound(cut: Cut): Promise<"go on" | "complete"> {
+  async afterRound(cut: Cut, heavyKeys: readonly HeavyKey[]): Promise<"go on" | "complete"> {
     const { clock, timeoutMs } = this.parts;
     await this.#lifting;
     this.#checkSignal();
     const phase = this.#phase;
     const nowMs = clock.monotonicMs();
     this.#roundsMs = [nowMs - this.#roundEndMs, this.#roundsMs[0]];
+    this.#nameIfSlow(heavyKeys);
     if (phase.name !== "sealed") {
       if (nowMs >= phase.untilMs) {
         await (phase.name === "open" ? this.#closeIfCaughtUp() : this.#sealIfInTime());
@@ -216,6 +220,13 @@ export class FinalExport {
     await abortable(servedSlots(client, clock, version), signal);
     this.#phase = { name: "closing", untilMs: clock.monotonicMs() + PUSH_BACK_MS };
     this.#watchForOverrun(PUSH_BACK_MS);
+  }
+
+  #nameIfSlow(heavyKeys: readonly HeavyKey[]): void {
+    const { listener, pauseMaxMs = SHORT_ROUND_MS } = this.parts;
+    const [lastMs, formerMs] = this.#roundsMs;
+    if (formerMs === Infinity || lastMs + this.#checksMs <= pauseMaxMs) return;
+    for (const key of heavyKeys) listener.heldUp(key);
   }
 
   #tellOfWait(pauseMs: number): void {

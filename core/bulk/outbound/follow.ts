@@ -32,6 +32,8 @@ export interface CopyJob extends CopyParts {
   readonly client: Client;
   readonly timeoutMs: number;
   readonly listener: CopyListener;
+  /** Further work at the target after each round. It counts as a part of the round, and may fail it. */
+  readonly endRound?: () => Promise<void>;
   /**
    * What ends the copy: a signal, which asks for the last rounds, or a final export, which decides by itself. Undefined
    * means a single round.
@@ -99,11 +101,12 @@ class Rounds implements AsyncDisposable {
     this.#next = this.#newRound();
     const isUrgent = stop instanceof FinalExport && stop.holdsClientsUp;
     const applied = await this.#copier.apply(round, listener.applying, isUrgent);
+    await this.job.endRound?.();
     const hasWrites = isFirst || applied.keys + applied.swept > 0 || applied.hasNewDefinitions;
     const roundMs = clock.monotonicMs() - cutMs;
     if (stop instanceof FinalExport) {
       if (hasWrites) listener.applied(applied, roundMs);
-      this.isEqual = await stop.afterRound(cut) === "complete";
+      this.isEqual = await stop.afterRound(cut, applied.heavyKeys) === "complete";
       return !this.isEqual;
     }
     this.#setEqual(!hasWrites);

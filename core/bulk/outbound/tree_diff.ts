@@ -23,6 +23,14 @@ export interface Difference {
   readonly now: string | undefined;
 }
 
+/** A range of ranks in the old version of a tree, and the range that has taken its place in the new one. */
+export interface Gap {
+  readonly oldRank: number;
+  readonly oldCount: number;
+  readonly rank: number;
+  readonly count: number;
+}
+
 interface Leaf {
   /** The name of the leaf's page, or undefined if the leaf is the root. */
   readonly name: string | undefined;
@@ -53,6 +61,8 @@ function leavesOf({ root, page }: Stored, tree: 0 | 1): Leaf[] {
   visit(undefined, top);
   return leaves;
 }
+
+const countOf = (leaves: readonly Leaf[]) => leaves.reduce((sum, { count }) => sum + count, 0);
 
 export class TreeDiff {
   readonly #old: readonly Leaf[];
@@ -87,18 +97,35 @@ export class TreeDiff {
     for (; old !== undefined; old = olds.next().value) yield { key: old.key, old: old.value, now: undefined };
   }
 
-  /** Returns the longest run of shared leaves that are adjacent in both versions. It serves to patch a list. */
-  longestRun(): { readonly oldRank: number; readonly rank: number; readonly count: number } {
-    let run = { oldRank: 0, rank: 0, count: 0 };
-    let longest = run;
+  /** Yields the keys of the entries that only the old version has. */
+  removed(): IteratorObject<string> {
+    return this.differences().filter(({ now }) => now === undefined).map(({ key }) => key);
+  }
+
+  /** Yields the entries that are new or changed. */
+  written(): IteratorObject<Entry> {
+    return this.differences().flatMap(({ key, now }) => now === undefined ? [] : [{ key, value: now }]);
+  }
+
+  /**
+   * Returns what lies before, between and behind the runs of shared leaves. The first and the last gap may be empty. It
+   * serves to patch a list.
+   */
+  gaps(): Gap[] {
+    const gaps: Gap[] = [];
+    let oldEnd = 0;
+    let end = 0;
+    const addGapUntil = (oldRank: number, rank: number) =>
+      gaps.push({ oldRank: oldEnd, oldCount: oldRank - oldEnd, rank: end, count: rank - end });
     for (const { name, rank, count } of this.#now) {
       const oldRank = this.#shared.get(name);
-      if (oldRank === undefined) continue;
-      const continues = oldRank === run.oldRank + run.count && rank === run.rank + run.count;
-      run = continues ? { ...run, count: run.count + count } : { oldRank, rank, count };
-      if (run.count > longest.count) longest = run;
+      if (oldRank === undefined || oldRank < oldEnd) continue;
+      if (gaps.length === 0 || oldRank > oldEnd || rank > end) addGapUntil(oldRank, rank);
+      oldEnd = oldRank + count;
+      end = rank + count;
     }
-    return longest;
+    addGapUntil(countOf(this.#old), countOf(this.#now));
+    return gaps;
   }
 
   *#unshared(leaves: readonly Leaf[]): Generator<Entry, undefined> {

@@ -1,7 +1,7 @@
 /** Reads the keys of a round back from the target, and compares them with the round's rows. */
 
 import type { Spilling } from "./layers.ts";
-import { comparableReply, expectedReply, probesOf } from "./probes.ts";
+import { Expectation, probesOf } from "./probes.ts";
 import type { KeyChange } from "./round.ts";
 import type { TargetReader } from "./target.ts";
 import type { Versions } from "./tree_diff.ts";
@@ -12,6 +12,7 @@ import { Fingerprints } from "../fingerprints.ts";
 import { inBatches } from "../put.ts";
 import { ScratchFile } from "../scratch_file.ts";
 import { keyOfName, type RowName, spaceOfName } from "../../keyspace/rows.ts";
+import { bytesOfItems } from "../../keyspace/serial/parts.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Pacer } from "../../platform/pacer.ts";
 
@@ -38,6 +39,8 @@ export interface WrittenRound {
   stored(change: KeyChange): Stored;
   /** Returns both versions of a key that was patched, and undefined for any other. */
   versions(change: KeyChange): Versions | undefined;
+  /** Reports that a patched key had to be read back whole. */
+  reread(name: RowName, bytes: number): void;
 }
 
 /** Receives the number of keys that have been read back. */
@@ -82,7 +85,8 @@ export class Verifier {
         const versions = round.versions(change);
         if (versions !== undefined && await this.#passesProbes(change, versions)) continue;
         names.push(change.name);
-        await this.#addRow(here, round, change);
+        const bytes = await this.#addRow(here, round, change);
+        if (versions !== undefined) round.reread(change.name, bytes);
       }
       for (const [db, own] of Map.groupBy(names, spaceOfName)) {
         for await (const keys of this.reader.read(db, own.map(keyOfName))) {
@@ -101,33 +105,36 @@ export class Verifier {
     return differences;
   }
 
-  async #addRow(here: Fingerprints, round: WrittenRound, change: KeyChange): Promise<void> {
+  /** Adds the fingerprint of a changed key. Resolves with the size of its content. */
+  async #addRow(here: Fingerprints, round: WrittenRound, change: KeyChange): Promise<number> {
     const { pacer } = this.parts;
-    if (change.row === undefined) return;
+    if (change.row === undefined) return 0;
     const { space, key, type, expiresMs } = change.row;
-    if (type === undefined) return here.add(change.row);
+    if (type === undefined) {
+      here.add(change.row);
+      return change.row.value.length;
+    }
+    let bytes = 0;
     for await (const { value, part } of readStored(round.stored(change), pacer.clock.wallMs())) {
       here.add({ space, key, value, part, expiresMs });
+      bytes += value.length + bytesOfItems(part?.items ?? []);
       if (pacer.isDue) await pacer.pause();
     }
+    return bytes;
   }
 
   /** Whether a patched key is right wherever it has changed. If not, only reading it whole tells whether it differs. */
   async #passesProbes({ name, row }: KeyChange, versions: Versions): Promise<boolean> {
     const key = keyOfName(name);
-    const probes = probesOf(key, versions).map((probe) => ({
-      probe,
-      expected: expectedReply(versions.now, probe),
-    }));
-    for (const batch of inBatches(probes, ({ expected }) => expected.length, undefined, KEYS_AT_ONCE)) {
+    const expectations = probesOf(key, versions).map((probe) => new Expectation(versions.now, probe));
+    for (const batch of inBatches(expectations, ({ text }) => text.length, undefined, KEYS_AT_ONCE)) {
       const [ttlMs, ...replies] = await this.reader.ask(name, [
         ["PTTL", key],
         ...batch.map(({ probe }) => probe),
       ]);
-      const expiresMs = ttlMs === NO_TTL ? undefined : this.parts.pacer.clock.wallMs() + Number(ttlMs);
-      const areRight = batch.every(({ probe, expected }, i) =>
-        comparableReply(probe, replies[i]) === expected
-      );
+      const nowMs = this.parts.pacer.clock.wallMs();
+      const expiresMs = ttlMs === NO_TTL ? undefined : nowMs + Number(ttlMs);
+      const areRight = batch.every((expectation, i) => expectation.isMetBy(replies[i], nowMs));
       if (!areRight || !isSameExpiry(row!.expiresMs, expiresMs)) return false;
     }
     return true;

@@ -3,6 +3,7 @@
 import { usageOf } from "./maxmemory.ts";
 import { map, withSubcommands } from "./subcommands.ts";
 import { changeInRing, SHOWN_FROM_RING, usersAsOf, valuesInRing } from "../config/cluster.ts";
+import { suspendMaxmemory } from "../config/suspension.ts";
 import { raiseVersions, VERSIONS_ABOVE } from "../config/versions.ts";
 import { quotable } from "../errors.ts";
 import { isVouchedFor } from "../loading/rules.ts";
@@ -17,6 +18,7 @@ import { parseInteger } from "../../keyspace/redis/numbers.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
 import { binaryFromText, bytesFromBinary } from "../../platform/bytes.ts";
 import { utf8 } from "../../platform/text.ts";
+import { MAXMEMORY_SUSPENDED } from "../../ring/maxmemory.ts";
 
 const VALUE_BYTES_MAX = 1024;
 /** The classes of parameters (see `Scope`) for which CONFIG SET passes a change on to the other front ends. */
@@ -158,6 +160,9 @@ async function set(session: ClientSession, args: Args): Promise<Reply> {
   if (args.length % 2 !== 0) throw wrongArity("config|set");
   if (args.length === 4 && args[2]!.toLowerCase() === VERSIONS_ABOVE) {
     return await raiseVersions(session, args[3]!);
+  }
+  if (args.length === 4 && args[2]!.toLowerCase() === MAXMEMORY_SUSPENDED) {
+    return await suspendMaxmemory(session, args[3]!);
   }
   const { server, world: { log } } = session;
   const all: Change[] = [];

@@ -5,6 +5,7 @@ import type { ClusterCounter } from "../stats.ts";
 import { KvError } from "../../platform/errors.ts";
 import { NO_MAXMEMORY, withMaxmemory } from "../../ring/maxmemory.ts";
 import { LARGE_LEVEL, type Ring } from "../../ring/ring.ts";
+import type { SetMaxmemoryRequest } from "../../../proto/gen/kv/v1/admin.ts";
 import type { Maxmemory } from "../../../proto/gen/kv/v1/ring.ts";
 import type { UsageReply } from "../../../proto/gen/kv/v1/databases.ts";
 
@@ -82,11 +83,16 @@ export async function setMaxmemory(
   policy: string | undefined,
 ): Promise<void> {
   if (bytes === undefined && policy === undefined) return;
-  const { account: { client }, world: { clock } } = session;
-  const ring = await client.ring();
+  const ring = await session.account.client.ring();
   // An older master does not know the call.
   if (ring.level < LARGE_LEVEL && withMaxmemory(ring, { bytes, policy }) === ring) return;
-  const { version } = await client.admin.setMaxmemory({ bytes, policy });
+  await changeMaxmemory(session, { bytes, policy });
+}
+
+/** Sends a change to the master, and waits a while for the owners to learn of it. */
+export async function changeMaxmemory(session: ClientSession, change: SetMaxmemoryRequest): Promise<void> {
+  const { account: { client }, world: { clock } } = session;
+  const { version } = await client.admin.setMaxmemory(change);
   for (
     const untilMs = clock.monotonicMs() + SPREAD_MS;
     clock.monotonicMs() < untilMs;

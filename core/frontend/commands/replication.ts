@@ -11,15 +11,14 @@ import { binaryFromText } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import {
   awaitBacklog,
-  awaitMasters,
   offsetOf,
   type PsyncCheckpoint,
   readCheckpoint,
   Replayer,
   type ReplayParts,
   SILENT_MS,
-  unfollow,
 } from "../../router/replay.ts";
+import { switchOver } from "../../router/switch.ts";
 import type { Following } from "../../../proto/gen/kv/v1/ring.ts";
 
 /** The address that stands for an unknown master, as a Redis Sentinel writes it. */
@@ -172,13 +171,12 @@ async function replicaOf(session: ClientSession, [, host = "", port = ""]: Args)
         `LOADING kv has yet to apply ${left} bytes of the source. Try again, or drop them with kv import --unfollow`,
       );
     }
-    const doubt = following && await awaitMasters(parts);
+    const doubt = following && await switchOver(parts);
     if (doubt !== undefined) {
       throw new CommandError(
         `LOADING kv may lack writes of the Redis Cluster: ${doubt}. Try again, or do without them by kv import --unfollow`,
       );
     }
-    await unfollow(parts);
     return OK;
   }
   const source = sourceAddress(host, port);

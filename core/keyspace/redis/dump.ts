@@ -58,7 +58,7 @@ export function* groupItems(stream: Stream): Generator<Item> {
   }
 }
 
-function pendingItem(group: Group, pending: Pending): Item {
+export function pendingItem(group: Group, pending: Pending): Item {
   const { consumer, id, deliveredMs, deliveries } = pending;
   const words = [group.name, consumer.name, formatId(id), `${deliveredMs}`, `${deliveries}`];
   return { section: "pending", words, isReleased: isReleased(pending) };

@@ -63,6 +63,12 @@ export interface VectorOptions {
   readonly tuning: Readonly<Record<string, number>>;
 }
 
+/** Returns the tuning options that FT.INFO reports, with Redis' defaults for those that were not given. */
+export function reportedTuning({ algorithm, tuning }: VectorOptions): Record<string, number> {
+  if (algorithm !== "HNSW") return {};
+  return { M: Math.trunc(tuning.M ?? 16), EF_CONSTRUCTION: Math.trunc(tuning.EF_CONSTRUCTION ?? 200) };
+}
+
 /** One field of a schema. */
 export interface Field {
   /** Where a document has the value: a field of a hash, or a JSON path. */

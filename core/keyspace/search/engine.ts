@@ -20,6 +20,7 @@ export {
   parseAlter,
   parseCreate,
   parseStored,
+  reportedTuning,
 } from "./definition.ts";
 export { type Document, READING_LIMITS } from "./documents.ts";
 export { IndexFilter } from "./filter.ts";

@@ -2,7 +2,7 @@
 
 import { doubleReply } from "../redis/numbers.ts";
 import type { Protocol, Reply } from "../redis/reply.ts";
-import { type Definition, type Field, listedOptionsOf } from "./definition.ts";
+import { type Definition, type Field, listedOptionsOf, reportedTuning } from "./definition.ts";
 import type { IndexStatistics } from "./index/statistics.ts";
 import { DEFAULT_LANGUAGE } from "./language_names.ts";
 import { CURSORS_MAX } from "./limits.ts";
@@ -112,8 +112,9 @@ function fieldReply(field: Field, protocol: Protocol): Reply {
     members.distance_metric = status(vector.metric);
   }
   if (vector?.algorithm === "HNSW") {
-    members.M = Math.trunc(vector.tuning.M ?? 16);
-    members.ef_construction = Math.trunc(vector.tuning.EF_CONSTRUCTION ?? 200);
+    const tuning = reportedTuning(vector);
+    members.M = tuning.M!;
+    members.ef_construction = tuning.EF_CONSTRUCTION!;
   }
   const flags = field.flags.map(status);
   return protocol === 3 ? record({ ...members, flags }) : [...itemsOf(members), ...flags];

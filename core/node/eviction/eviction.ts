@@ -14,6 +14,7 @@ import { type BudgetParts, budgetQuotaOf } from "./budget_quota.ts";
 import { GarbageMeter } from "./garbage_meter.ts";
 import { OtherOwners } from "./other_owners.ts";
 import { quotaOf } from "./quota.ts";
+import { Suspension } from "./suspension.ts";
 import { Evictor, type EvictorParts } from "./evictor.ts";
 import type { UsageReply } from "../../../proto/gen/kv/v1/databases.ts";
 
@@ -24,6 +25,7 @@ const IDLE_POLL_MS = 500;
  */
 const RETRY_MS = 20;
 
+const SUSPENDED = "maxmemory is suspended while kv export copies to this cluster";
 const AT_MAXMEMORY = "keys are being evicted, because the data have reached maxmemory";
 const AT_BUDGET =
   "keys are being evicted below maxmemory, because this node's memory budget is nearly used up; " +
@@ -39,6 +41,7 @@ export class Eviction {
   readonly #others: OtherOwners;
   readonly #meter: GarbageMeter;
   readonly #evictor: Evictor;
+  readonly #suspension: Suspension;
   #setting = NO_MAXMEMORY;
   /**
    * For each slot, the bytes in the pages of deleted collections that are not freed yet, as far as they have been
@@ -66,6 +69,7 @@ export class Eviction {
     this.#others = new OtherOwners(parts, parts.ownership, () => this.#wake());
     this.#meter = new GarbageMeter(parts.engine);
     this.#evictor = new Evictor(parts, this.#meter);
+    this.#suspension = new Suspension(parts.clock, () => this.adopt(parts.ownership.ring!));
   }
 
   get evictedKeys(): number {
@@ -108,13 +112,18 @@ export class Eviction {
     services.unary(databases.usage, () => this.#usage());
   }
 
-  adopt(ring: Pick<Ring, "maxmemory" | "following" | "loading"> & Sealing): void {
+  adopt(ring: Pick<Ring, "maxmemory" | "maxmemorySuspendedAtMs" | "following" | "loading"> & Sealing): void {
     let maxmemory = ring.maxmemory ?? NO_MAXMEMORY;
     this.parts.engine.victims.countsReads = countsReads(maxmemory.policy);
     // Later commands of the source may depend on any key, and a load raises the limit only at its end.
     if (ring.following !== undefined || ring.loading !== undefined) maxmemory = NO_MAXMEMORY;
     // A sealed cluster must stay equal to its final copy.
     if (sealOf(ring) !== undefined) maxmemory = NO_MAXMEMORY;
+    this.#suspension.adopt(ring.maxmemorySuspendedAtMs);
+    if (this.#suspension.isActive) {
+      if (this.#setting.bytes > 0) this.parts.log("info", SUSPENDED, {});
+      maxmemory = NO_MAXMEMORY;
+    }
     if (maxmemory.bytes !== this.#setting.bytes || maxmemory.policy !== this.#setting.policy) {
       this.#setting = maxmemory;
       this.#fallsShort = false;

@@ -54,6 +54,28 @@ export function indexOfInfo(reply: unknown): StoredIndex {
   return { words, aliases: listOf(info.get("aliases")).map(textOf) };
 }
 
+/** How far an index has got with its documents. */
+export interface Build {
+  readonly isDone: boolean;
+  readonly share: number;
+  readonly documents: number;
+  /** Why the server has given the build up, if it has. */
+  readonly failure: string | undefined;
+}
+
+/** Reads the state of the build from a reply of `FT.INFO`. Valkey has other names for it than Redis and kv. */
+export function buildOfInfo(reply: unknown): Build {
+  const info = membersOf(wordsOf(reply));
+  const number = (name: string) => Number(textOf(info.get(name)));
+  const status = textOf(membersOf(info.get("Index Errors")).get("background indexing status"));
+  return {
+    isDone: !number("indexing") && !number("backfill_in_progress"),
+    share: number("percent_indexed") || number("backfill_complete_percent"),
+    documents: number("num_docs"),
+    failure: status === "" || status === "OK" ? undefined : status,
+  };
+}
+
 /** Whether a reply of `FT.INFO` lists the index's aliases. */
 export function listsAliases(reply: unknown): boolean {
   return membersOf(wordsOf(reply)).has("aliases");

@@ -12,6 +12,7 @@ import { readKeys } from "./keys.ts";
 import type { SourceKey } from "../../bulk/source.ts";
 import { serverFacts } from "./layout.ts";
 import { FEATURES, named, OUTAGES, UnfitTarget } from "./target_errors.ts";
+import { awaitIndex, buildOf, type IndexWait } from "./target_indexes.ts";
 import type { TargetNodes } from "./target_nodes.ts";
 import { TargetServer } from "./target_server.ts";
 import { keyName } from "../../bulk/key_list.ts";
@@ -45,7 +46,13 @@ const NEWER_CALLS: ReadonlyMap<string, string> = new Map([
   ["XNACK", STREAM_DIFFERENCES.released],
   ["XCFGSET", STREAM_DIFFERENCES.window],
   ["XIDMPRECORD", STREAM_DIFFERENCES.producers],
+  ["XDELEX", "entries that were trimmed with ACKED count for max-deleted-entry-id"],
 ]);
+
+/** Returns the command that a target must know for this call. The option ACKED of XTRIM came with XDELEX. */
+function neededFor(args: Args): string {
+  return args[0] === "XTRIM" && args.at(-1) === "ACKED" ? "XDELEX" : args[0]!;
+}
 
 export interface TargetOptions {
   readonly endpoint: Endpoint;
@@ -69,11 +76,13 @@ export class RedisTarget implements Target, TargetReader, Disposable {
   #hasStreamCounters = true;
   /** The commands of {@link NEWER_CALLS} and {@link FEATURES} that the target lacks. */
   readonly #lacked = new Set<string>();
-  /** The warnings given so far about what streams lose because the target lacks a command. Each is given only once. */
+  /** The warnings given so far about what the target lacks. Each is given only once. */
   readonly #told = new Set<string>();
   #libraries: ReadonlyMap<string, string> | undefined;
   /** The search indexes of the last round, or undefined before the first. */
   #indexes: Catalog | undefined;
+  /** The names of those that the target has created. */
+  readonly #createdIndexes = new Set<string>();
   /** Resolves when all batches that were sent have succeeded. */
   #sent: Promise<unknown> = Promise.resolve();
   #batchBytes = 0;
@@ -236,9 +245,53 @@ export class RedisTarget implements Target, TargetReader, Disposable {
     return counts.reduce((sum, count) => sum + count);
   }
 
-  /** A connection for commands without keys. */
-  get firstServer(): { readonly redis: RedisConnection; readonly isKv: boolean } {
-    return { redis: this.#servers[0]!.control, isKv: this.#isKv };
+  /** Resolves with what the target's data count against its `maxmemory`. */
+  async usedBytes(): Promise<number> {
+    const all = await Promise.all(this.#servers.map(({ control }) => serverFacts(control, "memory")));
+    return all.reduce((sum, facts) => sum + Number(facts.get("used_memory") ?? 0), 0);
+  }
+
+  /** A connection for commands without keys, and those to the `others` that have their own users and settings. */
+  get firstServer(): { redis: RedisConnection; isKv: boolean; others: RedisConnection[] } {
+    const [first, ...others] = this.#independentServers.map(({ control }) => control);
+    return { redis: first!, isKv: this.#isKv, others };
+  }
+
+  /** The shards of a kv share their users, libraries and search indexes, so one stands for all. */
+  get #independentServers(): readonly TargetServer[] {
+    return this.#isKv ? this.#servers.slice(0, 1) : this.#servers;
+  }
+
+  /** Resolves when the search indexes of the copy have all documents so far. Rejects if a build fails or stalls. */
+  async awaitIndexes(building: IndexWait["building"]): Promise<void> {
+    for (const server of this.#createdIndexes.size === 0 ? [] : this.#independentServers) {
+      const wait = {
+        redis: await server.controlIn(0),
+        clock: systemClock,
+        stallMs: this.#timeoutMs,
+        building,
+      };
+      for (const name of this.#createdIndexes) {
+        if (await awaitIndex(wait, name)) continue;
+        this.#warnOnce(
+          `the search index ${excerpt(name)} may be incomplete: ${wait.redis.address} refuses FT.INFO`,
+        );
+      }
+    }
+  }
+
+  /** Warns of each search index of the copy that the target has not built yet. */
+  async warnOfUnbuiltIndexes(): Promise<void> {
+    for (const name of this.#createdIndexes) {
+      const build = await buildOf(await this.#servers[0]!.controlIn(0), name);
+      if (build === undefined || (build.isDone && build.failure === undefined)) continue;
+      this.warn(`the search index ${excerpt(name)} is incomplete at the target so far: see FT.INFO there`);
+    }
+  }
+
+  #warnOnce(text: string): void {
+    if (!this.#told.has(text)) this.warn(text);
+    this.#told.add(text);
   }
 
   /** Sets how long a server may be silent before the copy fails. */
@@ -248,8 +301,7 @@ export class RedisTarget implements Target, TargetReader, Disposable {
   }
 
   async setLibraries(libraries: ReadonlyMap<string, string>): Promise<boolean> {
-    // The shards of a kv share their libraries.
-    const servers = this.#isKv ? this.#servers.slice(0, 1) : this.#servers;
+    const servers = this.#independentServers;
     if (this.#libraries === undefined && this.options.replaces && this.options.db === undefined) {
       for (const { control } of servers) await control.optional("FUNCTION", "FLUSH");
     }
@@ -314,7 +366,10 @@ export class RedisTarget implements Target, TargetReader, Disposable {
       }
     };
     // An earlier attempt of this export may have created them.
-    for (const { name } of [...dropped, ...created]) await call(["ft.dropindex", name]);
+    for (const { name } of [...dropped, ...created]) {
+      await call(["ft.dropindex", name]);
+      this.#createdIndexes.delete(name);
+    }
     for (const index of created) {
       const title = `the search index ${excerpt(index.name)}`;
       const copy = this.#isKv ? index : madePermanent(index);
@@ -323,9 +378,9 @@ export class RedisTarget implements Target, TargetReader, Disposable {
       }
       let refusal: RedisError | undefined;
       for (const args of creatingCalls(copy)) refusal ??= await call(args);
-      if (refusal === undefined) continue;
-      if (this.#isKv) throw named(title, refusal);
-      this.warn(`${title} is left out: ${refusal.message}`);
+      if (refusal === undefined) this.#createdIndexes.add(index.name);
+      else if (this.#isKv) throw named(title, refusal);
+      else this.warn(`${title} is left out: ${refusal.message}`);
     }
   }
 
@@ -353,11 +408,12 @@ export class RedisTarget implements Target, TargetReader, Disposable {
    */
   #adapted(args: Args, name: RowName): Args | undefined {
     if (args[0] === "JSON.SET" && !this.#isKv) return jsonCallForRedis(args);
-    const difference = this.#lacked.has(args[0]!) ? NEWER_CALLS.get(args[0]!) : undefined;
+    const needed = neededFor(args);
+    const difference = this.#lacked.has(needed) ? NEWER_CALLS.get(needed) : undefined;
     if (difference === undefined) return this.#hasStreamCounters ? args : withoutStreamCounters(args);
     if (!this.#told.has(difference)) {
       const key = keyName(bytesFromBinary(keyOfName(name)), spaceOfName(name));
-      this.warn(`the target lacks ${args[0]}, so in ${key} and any further streams, ${difference}`);
+      this.warn(`the target lacks ${needed}, so in ${key} and any further streams, ${difference}`);
     }
     this.#told.add(difference);
     return args[0] === "XNACK" ? releaseAsClaim(args) : undefined;

@@ -23,6 +23,10 @@ export class RedisCluster {
   /** By master, as CLUSTER NODES lists them. */
   #ranges = new Map<Primary, string[]>();
   #migrating: Primary | undefined;
+  /** The epochs that have been raised above 1. */
+  readonly #epochs = new Map<Primary, number>();
+  /** A master that does not answer questions. */
+  silent: Primary | undefined;
 
   constructor(readonly primaries: readonly Primary[]) {
     this.#owners = Array.from(
@@ -48,6 +52,7 @@ export class RedisCluster {
     return () => {
       this.#migrating = undefined;
       this.#owners[hashSlotOf(tag)] = to;
+      this.#epochs.set(to, 1 + Math.max(1, ...this.#epochs.values()));
       this.#listRanges();
     };
   }
@@ -56,7 +61,7 @@ export class RedisCluster {
   nodesFor(clock: Clock): SourceNodes {
     const ask = async <T>(node: HostPort, question: (primary: Primary) => T) => {
       const primary = this.primaries.find(({ address }) => address === addressOf(node));
-      const answer = primary && question(primary);
+      const answer = primary === this.silent ? undefined : primary && question(primary);
       await clock.sleep(1);
       if (answer === undefined) throw new KvError("unavailable", `${addressOf(node)} does not answer`);
       return answer;
@@ -80,7 +85,8 @@ export class RedisCluster {
       const slots = isMaster ? [...this.#ranges.get(primary)!] : [];
       if (id === asked.address) flags.push("myself");
       if (id === asked.address && asked === this.#migrating) slots.push("[0->-other]");
-      return { ...splitAddress(id), id, identity: [id, ...slots].join(" "), epoch: 1, flags, slots };
+      const epoch = this.#epochs.get(primary) ?? 1;
+      return { ...splitAddress(id), id, identity: [id, ...slots].join(" "), epoch, flags, slots };
     });
   }
 

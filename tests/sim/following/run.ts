@@ -1,6 +1,6 @@
 /** One seed of following a Redis: each fault once, in rounds after which both sides must have equal keys. */
 
-import { unfollow } from "../../../core/router/replay.ts";
+import { switchOver } from "../../../core/router/switch.ts";
 import { Migration } from "./migration.ts";
 import { BACKLOG_BYTES } from "./primary.ts";
 
@@ -86,7 +86,8 @@ async function migrate(migration: Migration): Promise<void> {
     await migration.expectEqual();
   }
   follower.retired = true;
-  await migration.finish(unfollow(migration.parts));
+  const doubt = await migration.finish(switchOver(migration.parts));
+  if (doubt !== undefined) throw new Error(`the switch has failed: ${doubt}`);
   await migration.until("the follower has ended", () => !follower.alive);
   await migration.expectKeys();
 }

@@ -167,9 +167,9 @@ export const FINAL_EXPORT_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core", { test, filter: "XADD IDMP" }, [
     [
       "final export: a patch lacks the messages of XADD IDMP",
-      "bulk/outbound/patch.ts",
-      "if (!(yield* patchProducers(key, old, now))) return false;",
-      "",
+      "bulk/outbound/patch_stream.ts",
+      "return message === undefined ? [] : [message];",
+      "return [];",
       "the target adds a duplicate",
     ],
   ]),

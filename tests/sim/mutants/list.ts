@@ -54,6 +54,7 @@ import { RESTORE_MUTANTS } from "./restores.ts";
 import { EVICTION_MUTANTS } from "./eviction.ts";
 import { DIRECT_MUTANTS } from "./direct.ts";
 import { FINAL_EXPORT_MUTANTS } from "./final_export.ts";
+import { MOVE_MUTANTS } from "./moves.ts";
 import { SHARD_MUTANTS } from "./shards.ts";
 import { LEASE_MUTANTS } from "./leases.ts";
 import { REQUEST_PATH_MUTANTS } from "./request_path.ts";
@@ -89,6 +90,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DIRECT_MUTANTS,
   ...SHARD_MUTANTS,
   ...FINAL_EXPORT_MUTANTS,
+  ...MOVE_MUTANTS,
   ...LEASE_MUTANTS,
   ...REQUEST_PATH_MUTANTS,
   ...DIRECTIVE_MUTANTS,

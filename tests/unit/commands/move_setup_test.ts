@@ -5,7 +5,8 @@ import { recordingIo } from "./fake.ts";
 import { REPLY } from "../client/insight_world.ts";
 import { machine } from "../frontend/shards_world.ts";
 import { withRoom } from "../../../commands/bulk/room.ts";
-import { Setup, type SetupTarget } from "../../../commands/export/setup.ts";
+import { Setup } from "../../../commands/export/setup.ts";
+import type { SetupTarget } from "../../../commands/export/users.ts";
 import { Logins } from "../../../core/acl/logins.ts";
 import { lineOf } from "../../../core/acl/rules.ts";
 import { wholeUserRule } from "../../../core/acl/whole_user.ts";
@@ -32,9 +33,11 @@ const APP: User = {
 function moveTo(events: string, refused?: RegExp) {
   const changes: string[] = [];
   const lines: string[] = [];
+  const listed = ["user default"];
   const reply = (command: string) => {
     if (refused?.test(command)) return undefined;
-    if (command === "ACL LIST") return ["user default"];
+    if (command === "ACL LIST") return listed;
+    if (command.startsWith("ACL SETUSER app")) listed.push(lineOf(APP));
     if (command.startsWith("CONFIG GET")) return command.includes("notify") ? ["", events] : undefined;
     changes.push(command);
     return "OK";

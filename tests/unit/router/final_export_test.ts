@@ -17,6 +17,7 @@ import { MemoryKeyspace } from "../keyspace/memory.ts";
 import { countKeys } from "../../../core/bulk/outbound/count.ts";
 import { FinalExport } from "../../../core/bulk/outbound/final.ts";
 import { copyCluster } from "../../../core/bulk/outbound/follow.ts";
+import type { HeavyKey } from "../../../core/bulk/outbound/heavy_keys.ts";
 import type { Target } from "../../../core/bulk/outbound/target.ts";
 import { healthOf } from "../../../core/health/health.ts";
 import { KvError } from "../../../core/platform/errors.ts";
@@ -49,7 +50,7 @@ async function moving(config: Parameters<typeof world>[0] = { msn: 1 }) {
   const layout = (await run(client.ring())).settings;
   const copy = new MemoryKeyspace();
   copy.nowMs = Math.floor(clock.wallMs());
-  const events = { sealed() {}, applied() {}, waiting() {}, sealing() {}, postponed() {} };
+  const events = { sealed() {}, applied() {}, waiting() {}, heldUp() {}, sealing() {}, postponed() {} };
   /** The target takes this long for each round. */
   const pace = { roundMs: 0 };
   const checks = { rehearse: () => Promise.resolve(), run: () => Promise.resolve() };
@@ -273,6 +274,21 @@ Deno.test("the longest pause covers the last checks, before the seal and under i
   };
   await move(newExport("patient", 1000));
   assertEquals([steps, copy.call("GET", "a")], [["waiting", "sealed", "1", "sealed", "2", "sealed"], "2"]);
+});
+
+Deno.test("the key that makes a round too long is named, and no other", async () => {
+  const { call, connect, events, move, newExport, pace } = await moving();
+  const named: string[] = [];
+  await call(`json.set large $ {"n":0,"text":"${"x".repeat(50_000)}"}; set still ${"x".repeat(50_000)}`);
+  pace.roundMs = 1500;
+  events.applied = () =>
+    void (named.length === 0 && connect().send("json.numincrby large $.n 1; incr small"));
+  events.heldUp = (key?: HeavyKey) => {
+    named.push(`${key!.name.slice(1)} ${key!.isWhole}`);
+    pace.roundMs = 0;
+  };
+  await move(newExport("patient", 1000));
+  assertEquals(named, ["large true"]);
 });
 
 Deno.test("over slow links, the last cut does not try the holds again that were too short before", async () => {

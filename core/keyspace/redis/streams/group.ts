@@ -15,7 +15,7 @@
  */
 
 import { collected, type Steps } from "../../steps.ts";
-import { encodeUint, type Entry } from "../../tree/page.ts";
+import { decodeUint, encodeUint, type Entry } from "../../tree/page.ts";
 import { INT64_MAX } from "../numbers.ts";
 import { CommandError } from "../reply.ts";
 import { type Id, ID_BYTES, ID_MAX, ID_MIN } from "./ids.ts";
@@ -94,7 +94,7 @@ export class Group {
   private constructor(
     readonly stream: Stream,
     readonly name: string,
-    private readonly number: number,
+    readonly number: number,
     /** The last ID delivered. After a change of this or `entriesRead`, call {@link store}. */
     public lastId: Id,
     /** How many of all entries ever added the group has passed; null if that is unknown. */
@@ -370,6 +370,22 @@ export function requireGroupOfKey(stream: Stream, name: string): Group {
   const group = Group.find(stream, name);
   if (group !== undefined) return group;
   throw new CommandError(`NOGROUP No such consumer group '${name}' for key name '${stream.key}'`);
+}
+
+/** What a key of a stream's index stands for, within the group of that number. The value of `released` is an ID. */
+export type GroupKey =
+  | { readonly kind: "consumer"; readonly group: number; readonly name: string }
+  | { readonly kind: "pending"; readonly group: number; readonly id: Id }
+  | { readonly kind: "released"; readonly group: number };
+
+/** Reads a key of a stream's index. Returns undefined unless it is of those kinds. The caller must know the group. */
+export function groupKeyOf(key: string): GroupKey | undefined {
+  const group = decodeUint(key, 0, NUMBER_BYTES);
+  const letter = key[NUMBER_BYTES];
+  const rest = key.slice(NUMBER_BYTES + 1);
+  if (letter === "c") return { kind: "consumer", group, name: rest };
+  if (letter === "p") return { kind: "pending", group, id: rest };
+  return letter === "t" && rest.startsWith(prefixOf(0)) ? { kind: "released", group } : undefined;
 }
 
 function numberFor(stream: Stream, what: string, name: string): number {

@@ -17,6 +17,7 @@
 import { littleEndian } from "../../../rdb/output.ts";
 import type { Context } from "../../context.ts";
 import type { Steps } from "../../steps.ts";
+import type { Entry } from "../../tree/page.ts";
 import type { Args } from "../command.ts";
 import { xxh128 } from "../xxh3.ts";
 import { prefixOf } from "./group.ts";
@@ -153,10 +154,7 @@ export class Producers {
 
   #messages(fromKey: string, beforeKey: string): IteratorObject<Message> {
     const { index } = this.stream;
-    return index.ascending(index.rankOf(fromKey), index.rankOf(beforeKey)).map(({ key, value }) => {
-      const [producer = "", iid = ""] = decodeWords(value);
-      return { producer, iid, id: storedId(key.slice(PREFIX.length + 1, -PREFIX.length)) };
-    });
+    return index.ascending(index.rankOf(fromKey), index.rankOf(beforeKey)).map((entry) => messageIn(entry)!);
   }
 
   /** Forgets a message, and its producer too if that has no other. */
@@ -193,6 +191,13 @@ export class Producers {
     const { index } = this.stream;
     return [index.rankOf(`${PREFIX}o${own}`), index.rankOf(`${PREFIX}o${own}${PREFIX}`)];
   }
+}
+
+/** Returns the message in an entry of a stream's index, or undefined unless that is a "t" entry of the producers. */
+export function messageIn({ key, value }: Entry): Message | undefined {
+  if (!key.startsWith(`${PREFIX}t`)) return undefined;
+  const [producer = "", iid = ""] = decodeWords(value);
+  return { producer, iid, id: storedId(key.slice(PREFIX.length + 1, -PREFIX.length)) };
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Keeps the checkpoints of all links to a Redis Cluster in the one row, and lets their commits take turns. */
 
-import type { Survey } from "./survey.ts";
+import { layoutOf, type SourceMaster, type Survey } from "./survey.ts";
 import { emptyingCalls } from "../snapshot.ts";
 import type { Args } from "../../../keyspace/redis/command.ts";
 import { known } from "../../../platform/assert.ts";
@@ -8,6 +8,7 @@ import { Serial } from "../../../platform/serial.ts";
 import {
   type ClusterCheckpoint,
   Fenced,
+  type LastSurvey,
   type PsyncCheckpoint,
   type Replayer,
   type ShardCheckpoint,
@@ -78,9 +79,17 @@ export class Checkpoints {
     return this.#commit(() => ({}), calls);
   }
 
-  /** Counts a confirmation: see `ClusterCheckpoint.confirmations`. */
-  confirm(): Promise<unknown> {
-    return this.#commit(({ confirmations }) => ({ confirmations: confirmations + 1 }));
+  /** Counts a confirmation of these masters' offsets: see `ClusterCheckpoint.confirmations`. */
+  confirm(masters: readonly SourceMaster[]): Promise<unknown> {
+    return this.#commit(({ confirmations }) => ({
+      confirmations: confirmations + 1,
+      confirmed: { number: confirmations + 1, layout: layoutOf(masters) },
+    }));
+  }
+
+  /** Stores the answer to a switch. No link may run. */
+  answer(lastSurvey: LastSurvey): Promise<unknown> {
+    return this.replayer.commit({ cluster: { ...this.cluster, lastSurvey } });
   }
 
   #commit(

@@ -2,6 +2,7 @@
 
 import { Checkpoints, isOfCluster } from "./checkpoints.ts";
 import { Definitions } from "./definitions.ts";
+import { answerSwitch } from "./last_survey.ts";
 import { Monitor, SlotsMove } from "./monitor.ts";
 import { ShardFollower, type SharedParts } from "./shard.ts";
 import { divisionOf, type Survey, type Surveyor } from "./survey.ts";
@@ -45,19 +46,31 @@ export class ClusterFollower {
   readonly #checkpoints: Checkpoints;
   /** The division of the hash slots at the start of the last attempt. */
   #division: string | undefined;
+  /** The writer ID of the switch that has fenced the links off, until the next attempt answers it. */
+  #switch: string | undefined;
 
   constructor(private readonly options: ClusterFollowerOptions) {
     this.#checkpoints = new Checkpoints(options.replayer);
   }
 
   /** Follows the source until this writer is fenced off or aborted. Rejects at a fault that a retry would meet again. */
-  run(): Promise<void> {
-    return keepFollowing(this.options, (onConnected) => this.#follow(onConnected));
+  async run(): Promise<void> {
+    const { replayer, signal } = this.options;
+    for (;;) {
+      await keepFollowing(this.options, (onConnected) => this.#follow(onConnected));
+      const successor = signal.aborted ? undefined : await replayer.successor();
+      if (successor?.runner !== "switch") return;
+      replayer.reclaimFrom(successor);
+      this.#switch = successor.writer;
+    }
   }
 
   async #follow(onConnected: () => void): Promise<never> {
     const { surveyor, endpoint, replayer } = this.options;
     const checkpoints = this.#checkpoints;
+    const askedBy = this.#switch;
+    this.#switch = undefined;
+    if (askedBy !== undefined) return await answerSwitch({ ...this.options, checkpoints }, askedBy);
     const survey = await surveyor.survey();
     await checkpoints.open(addressOf(endpoint), survey);
     try {

@@ -15,6 +15,8 @@ const CAUGHT_UP_MS = 1000;
 /** It counts as behind again when that takes this long. */
 const BEHIND_MS = 5000;
 
+export const BEHIND = "behind: wait before you switch";
+
 export class SlotsMove extends KvError {
   constructor() {
     super(
@@ -81,7 +83,7 @@ export class Monitor {
     if (!isReached) return false;
     await definitions.reconcile(masters);
     if (!this.#hasSummedLimits) await this.#sumLimits(masters);
-    await checkpoints.confirm();
+    await checkpoints.confirm(goal.masters);
     this.#goal = undefined;
     if (lagMs <= CAUGHT_UP_MS + masters.length * POLL_MS_PER_MASTER) this.#setCaughtUp(true);
     return true;
@@ -109,7 +111,7 @@ export class Monitor {
     const { status, links } = this.shared;
     if (isCaughtUp === this.#isCaughtUp) return;
     this.#isCaughtUp = isCaughtUp;
-    status.say(isCaughtUp ? `caught up: following all ${links} masters` : "behind: wait before you switch");
+    status.say(isCaughtUp ? `caught up: following all ${links} masters` : BEHIND);
   }
 
   async #sumLimits(masters: readonly SourceMaster[]): Promise<void> {

@@ -99,6 +99,18 @@ export function divisionOf(shards: readonly { readonly shard: string }[]): strin
   return shards.map(({ shard }) => shard).join();
 }
 
+/**
+ * Returns a digest of who has the hash slots, with which epochs and streams. A master that takes a hash slot from one with
+ * a higher epoch raises its own. So this also changes if a hash slot moves away and back.
+ */
+export function layoutOf(masters: readonly SourceMaster[]): string {
+  const texts = masters.map(({ id, shard, view }) => {
+    const own = view?.nodes.find((node) => node.id === id);
+    return [id, shard, own?.epoch, view?.replicationId].join(" ");
+  });
+  return sha1Hex(texts.join()).slice(0, DIGEST_LENGTH);
+}
+
 function isAnswer(result: Answer | KvError): result is Answer {
   return !(result instanceof KvError);
 }

@@ -221,7 +221,11 @@ export interface SetMaxmemoryRequest {
     | number
     | undefined;
   /** It belongs to `is_configured`. */
-  directives?: string | undefined;
+  directives?:
+    | string
+    | undefined;
+  /** From level 9 on: takes, renews or ends the lease that suspends the limit. The other fields are then ignored. */
+  isSuspended?: boolean | undefined;
 }
 
 export interface SetKeyspaceEventsRequest {
@@ -1624,7 +1628,14 @@ export const RecoveryPlan = {
 };
 
 function createBaseSetMaxmemoryRequest(): SetMaxmemoryRequest {
-  return { bytes: undefined, policy: undefined, isConfigured: undefined, raisedFrom: undefined, directives: undefined };
+  return {
+    bytes: undefined,
+    policy: undefined,
+    isConfigured: undefined,
+    raisedFrom: undefined,
+    directives: undefined,
+    isSuspended: undefined,
+  };
 }
 
 export const SetMaxmemoryRequest = {
@@ -1643,6 +1654,9 @@ export const SetMaxmemoryRequest = {
     }
     if (message.directives !== undefined) {
       writer.uint32(42).string(message.directives);
+    }
+    if (message.isSuspended !== undefined) {
+      writer.uint32(48).bool(message.isSuspended);
     }
     return writer;
   },
@@ -1688,6 +1702,13 @@ export const SetMaxmemoryRequest = {
           }
 
           message.directives = reader.string();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+
+          message.isSuspended = reader.bool();
           continue;
       }
       reader.skip(tag);

@@ -331,6 +331,10 @@ export interface Ring {
   finalExport?:
     | FinalExport
     | undefined;
+  /** From level 9 on: the Unix time at which an export into this cluster has last renewed its suspension of maxmemory. */
+  maxmemorySuspendedAtMs?:
+    | number
+    | undefined;
   /** From level 7 on: the number of Redis databases. Absent: 16. */
   databases?:
     | number
@@ -380,7 +384,10 @@ export interface Following {
   source: string;
   /** A random ID. Only units with it in their Replay may write. */
   writer: string;
-  /** Who writes. "import": a `kv import`. "server": the `kv server` that owns slot 0. "none": it is being ended. */
+  /**
+   * Who writes. "import": a `kv import`. "server": the `kv server` that owns slot 0. "none": it is being ended.
+   * "switch": REPLICAOF NO ONE waits for the import's last survey of a Redis Cluster.
+   */
   runner: string;
 }
 
@@ -2057,6 +2064,7 @@ function createBaseRing(): Ring {
     archiving: undefined,
     loading: undefined,
     finalExport: undefined,
+    maxmemorySuspendedAtMs: undefined,
     databases: undefined,
     tls: undefined,
   };
@@ -2147,6 +2155,9 @@ export const Ring = {
     }
     if (message.finalExport !== undefined) {
       FinalExport.encode(message.finalExport, writer.uint32(570).fork()).ldelim();
+    }
+    if (message.maxmemorySuspendedAtMs !== undefined) {
+      writer.uint32(576).uint64(message.maxmemorySuspendedAtMs);
     }
     if (message.databases !== undefined) {
       writer.uint32(720).uint32(message.databases);
@@ -2367,6 +2378,13 @@ export const Ring = {
 
           message.finalExport = FinalExport.decode(reader, reader.uint32(), message.finalExport);
           continue;
+        case 72:
+          if (tag !== 576) {
+            break;
+          }
+
+          message.maxmemorySuspendedAtMs = reader.uint64();
+          continue;
         case 90:
           if (tag !== 720) {
             break;
@@ -2424,6 +2442,9 @@ export const Ring = {
       archiving: isSet(object.archiving) ? Archiving.fromJSON(object.archiving) : undefined,
       loading: isSet(object.loading) ? Loading.fromJSON(object.loading) : undefined,
       finalExport: isSet(object.finalExport) ? FinalExport.fromJSON(object.finalExport) : undefined,
+      maxmemorySuspendedAtMs: isSet(object.maxmemorySuspendedAtMs)
+        ? globalThis.Number(object.maxmemorySuspendedAtMs)
+        : undefined,
       databases: isSet(object.databases) ? globalThis.Number(object.databases) : undefined,
       tls: isSet(object.tls) ? TlsState.fromJSON(object.tls) : undefined,
     };
@@ -2514,6 +2535,9 @@ export const Ring = {
     }
     if (message.finalExport !== undefined) {
       obj.finalExport = FinalExport.toJSON(message.finalExport);
+    }
+    if (message.maxmemorySuspendedAtMs !== undefined) {
+      obj.maxmemorySuspendedAtMs = Math.round(message.maxmemorySuspendedAtMs);
     }
     if (message.databases !== undefined) {
       obj.databases = Math.round(message.databases);
