@@ -36,7 +36,8 @@
 #sessionTimeoutMs: 3s
 
 # The timeout of one call to ZooKeeper; kv then tries another server. If it is not set, it is at
-# most half of sessionTimeoutMs.
+# most half of sessionTimeoutMs. After a write has timed out, writes get five times as long until
+# one is prompt.
 # From 50ms to 30s. For servers.
 #callTimeoutMs: 1s
 
@@ -109,9 +110,9 @@
 #stragglers: step-aside
 
 # After a restart, a data node compares its slots with the other replicas, and the most complete one
-# leads. If it had not stopped in order and no other in-sync replica answers, it waits this long,
-# and then serves alone (an unclean election). 0: it does not wait. never: it waits until a replica
-# answers, or for kv admin force-owner.
+# leads. If it had not stopped in order and no other in-sync replica answers, it waits until they
+# have been silent for this long, and then serves alone (an unclean election). 0: it does not wait.
+# never: it waits until a replica answers, or for kv admin force-owner.
 # From 0 to 1h, or never. For nodes.
 #waitForCopiesMs: 30s
 

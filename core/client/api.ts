@@ -402,6 +402,8 @@ export interface ServerStatus {
   readonly sync?: SyncSummary;
   readonly reply?: StatusReply;
   readonly error?: KvError;
+  /** Why the server's ring could not be fetched or read. It is there only if no server has returned a ring. */
+  readonly ringError?: Error | undefined;
 }
 
 /**

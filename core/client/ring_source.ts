@@ -77,6 +77,7 @@ export class RingSource {
   /** A suffix for error messages, which says that an address leads to another cluster. It is empty if none does. */
   otherCluster = "";
   #backoff: Cancel | undefined = undefined;
+  readonly #fetchErrors = new Map<Address, Error>();
   readonly #asking = new Map<Address, Promise<void>>();
   #closed = false;
   #checks: Cancel | undefined = undefined;
@@ -191,7 +192,13 @@ export class RingSource {
     if (isBehind()) await this.ask(address);
   }
 
+  /** Why the latest {@link ask} has brought no ring from this server, or undefined if it has. */
+  failureAt(address: Address): Error | undefined {
+    return this.#fetchErrors.get(address);
+  }
+
   async #fetch(address: Address, timeoutMs: number): Promise<void> {
+    this.#fetchErrors.delete(address);
     try {
       this.#offer(
         await this.options.transport.call(address, routing.getRing, RING_REQUEST, timeoutMs),
@@ -199,6 +206,7 @@ export class RingSource {
       );
     } catch (error) {
       this.options.log("debug", "no ring", { from: address, error: messageOf(error) });
+      if (error instanceof Error) this.#fetchErrors.set(address, error);
     } finally {
       this.#asking.delete(address);
     }

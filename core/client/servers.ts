@@ -76,14 +76,17 @@ export class Servers implements Admin {
   async status(): Promise<ClusterStatus> {
     const answers: Answers = new Map();
     const status = await this.#statusBy(await this.source.find(this.timeoutMs), answers);
-    // The ring may have come from a server that is cut off.
+    // The ring may have come from a server that is cut off, or a busy server may have missed the call for it.
     const versionOf = ({ reply }: ServerStatus) => reply?.ringVersion ?? 0;
     const [newest] = status.servers.toSorted((a, b) => versionOf(b) - versionOf(a));
-    if (status.ring === undefined || newest === undefined || versionOf(newest) <= status.ring.version) {
-      return status;
-    }
-    await this.source.ask(newest.address);
-    return await this.#statusBy(this.source.current, answers);
+    if (newest === undefined || versionOf(newest) <= (status.ring?.version ?? 0)) return status;
+    await this.source.ask(newest.address, status.ring === undefined ? this.timeoutMs : undefined);
+    if (this.source.current !== undefined) return await this.#statusBy(this.source.current, answers);
+    const servers = status.servers.map((each) => ({
+      ...each,
+      ringError: this.source.failureAt(each.address),
+    }));
+    return { ring: undefined, servers };
   }
 
   async #statusBy(ring: Ring | undefined, answers: Answers): Promise<ClusterStatus> {

@@ -11,6 +11,7 @@ import {
 } from "../coordination/coordinator.ts";
 import type { Config } from "../platform/config.ts";
 import { messageOf } from "../platform/errors.ts";
+import type { GracefulStop } from "../platform/graceful_stop.ts";
 import type { Address, Cancel } from "../platform/ports.ts";
 import type { TlsWorld } from "../platform/tls_transition.ts";
 
@@ -31,6 +32,8 @@ export interface ServerOptions {
   readonly advertised?: Address | undefined;
   /** The credentials of `kv server`. Without them and without TLS, every caller has all rights. */
   readonly credentials?: Credentials | undefined;
+  /** The stop of the process, if the server shares its limit with other parts. */
+  readonly gracefulStop?: GracefulStop | undefined;
 }
 
 /** How many polls of the coordinator in a row a server skips while `SessionUser.isCalm` is true. */

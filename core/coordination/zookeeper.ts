@@ -13,8 +13,9 @@ import {
   type TreeOperation,
 } from "./coordinator.ts";
 import { SessionBase, type Watched, Watches } from "./session.ts";
-import { certificatesOf, type Credentials, ZooKeeperConnection } from "./zookeeper_connection.ts";
+import { certificatesOf, type Credentials, type Start, ZooKeeperConnection } from "./zookeeper_connection.ts";
 import { fillersAfter } from "./zookeeper_history.ts";
+import { PatientTimeout } from "./zookeeper_patience.ts";
 import type { Certificates } from "../platform/certificates.ts";
 import { messageOf } from "../platform/errors.ts";
 import type { Cancel, Random, World } from "../platform/ports.ts";
@@ -56,7 +57,11 @@ const REFUSAL_LOG_PERIOD_MS = 60_000;
 /** A session logs why it cannot reconnect after this many rounds over the servers: longer than an election takes. */
 const QUIET_ROUNDS = ELECTION.rounds + 45;
 
-type SessionOptions = ZooKeeperOptions & { readonly onRefusal: (reason: string) => void };
+interface SessionOptions extends ZooKeeperOptions {
+  readonly onRefusal: (reason: string) => void;
+  /** The timeouts that all sessions of a coordinator share. A new session is a commit, and a resumed one asks the leader. */
+  readonly timeouts: Readonly<Record<"commit" | "open" | "resume", PatientTimeout>>;
+}
 
 /**
  * The coordinator on a ZooKeeper ensemble.
@@ -72,7 +77,9 @@ export function zookeeperCoordinator(options: ZooKeeperOptions): Coordinator {
     loggedMs = clock.monotonicMs();
     log("error", "ZooKeeper refuses this server; retrying", { reason });
   };
-  return { open: () => ZooKeeperSession.open({ ...options, onRefusal }) };
+  const timeout = () => new PatientTimeout(options.callTimeoutMs);
+  const timeouts = { commit: timeout(), open: timeout(), resume: timeout() };
+  return { open: () => ZooKeeperSession.open({ ...options, onRefusal, timeouts }) };
 }
 
 /**
@@ -91,6 +98,8 @@ class ZooKeeperSession extends SessionBase {
   #latest: ZooKeeperConnection;
   /** The live connection, or undefined while the session is suspended and after its end. */
   #connection: ZooKeeperConnection | undefined;
+  /** The number of writes in flight. ZooKeeper replies in order, so a read waits as long as they do. */
+  #commits = 0;
   #reconnecting: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
 
@@ -103,19 +112,25 @@ class ZooKeeperSession extends SessionBase {
   }
 
   static async open(options: SessionOptions): Promise<ZooKeeperSession> {
+    const { certificates, clock, timeouts: { open } } = options;
+    const timeoutMs = certificates === undefined ? open.ms : Math.max(FIRST_CONNECTION_MS, open.ms);
     let last: unknown;
+    let silent = 0;
     for (const server of rotated(options.servers, options.random)) {
       try {
-        const { certificates, callTimeoutMs } = options;
-        const timeoutMs = certificates === undefined
-          ? callTimeoutMs
-          : Math.max(FIRST_CONNECTION_MS, callTimeoutMs);
-        const connection = await ZooKeeperConnection.open({ ...options, server }, timeoutMs);
+        const startMs = clock.monotonicMs();
+        const connection = await ZooKeeperConnection.open(
+          { ...options, server, onSilence: () => silent++ },
+          timeoutMs,
+        );
+        open.answered(clock.monotonicMs() - startMs);
         return new ZooKeeperSession(options, connection);
       } catch (error) {
         last = error;
       }
     }
+    // A minority may simply hang, and a longer timeout would only delay the attempts at the others.
+    if (2 * silent > options.servers.length) open.missed();
     const servers = options.servers.join(", ");
     // Only the ensemble that kv runs itself has a login. Its operator neither starts nor names it.
     const advice = options.login === undefined ? `. ${START_ZOOKEEPER}` : "";
@@ -147,7 +162,7 @@ class ZooKeeperSession extends SessionBase {
   override async protect(path: string): Promise<void> {
     if (this.#acls === zookeeper.ACL.OPEN_ACL_UNSAFE) return;
     try {
-      await this.#call<ZooKeeperStat>(path, (client, done) => client.setACL(path, this.#acls, -1, done));
+      await this.#commit<ZooKeeperStat>(path, (client, done) => client.setACL(path, this.#acls, -1, done));
     } catch (error) {
       if (!hasFault(error, "no-node")) throw error;
     }
@@ -158,21 +173,21 @@ class ZooKeeperSession extends SessionBase {
     switch (operation.kind) {
       case "create": {
         const { data, mode } = operation;
-        return await this.#call<string>(
+        return await this.#commit<string>(
           path,
           (client, done) => client.create(path, Buffer.from(data), this.#acls, MODES[mode], done),
         );
       }
       case "set": {
         const { data, version } = operation;
-        await this.#call<ZooKeeperStat>(
+        await this.#commit<ZooKeeperStat>(
           path,
           (client, done) => client.setData(path, Buffer.from(data), version, done),
         );
         return path;
       }
       case "remove":
-        await this.#call<void>(
+        await this.#commit<void>(
           path,
           (client, done) => client.remove(path, operation.version ?? -1, (error) => done(error)),
         );
@@ -184,7 +199,7 @@ class ZooKeeperSession extends SessionBase {
   }
 
   protected override async carryOutAll(operations: readonly TreeOperation[]): Promise<void> {
-    await this.#call<unknown>(operations[0]?.path ?? "/", (client, done) => {
+    await this.#commit<unknown>(operations[0]?.path ?? "/", (client, done) => {
       const transaction = client.transaction();
       for (const operation of operations) {
         const { path } = operation;
@@ -208,7 +223,7 @@ class ZooKeeperSession extends SessionBase {
    * Nobody waits for it, and its failure is harmless.
    */
   #sendFiller(): void {
-    this.#call<unknown>("/", (client, done) => {
+    this.#commit<unknown>("/", (client, done) => {
       const transaction = client.transaction();
       transaction.check("/");
       transaction.commit(done);
@@ -244,18 +259,34 @@ class ZooKeeperSession extends SessionBase {
     return names.sort();
   }
 
-  #call<T>(path: string, start: Parameters<typeof ZooKeeperConnection.prototype.call<T>>[2]): Promise<T> {
+  /** Makes a call that a majority of the servers must log. */
+  async #commit<T>(path: string, start: Start<T>): Promise<T> {
+    const { clock, timeouts: { commit } } = this.options;
+    const startMs = clock.monotonicMs();
+    this.#commits++;
+    try {
+      const result = await this.#call(path, start);
+      commit.answered(clock.monotonicMs() - startMs);
+      return result;
+    } finally {
+      this.#commits--;
+    }
+  }
+
+  #call<T>(path: string, start: Start<T>, readTimeoutMs = this.options.callTimeoutMs): Promise<T> {
     const connection = this.#connection;
     if (connection === undefined) {
       return Promise.reject(new CoordinatorError("connection-loss", path, "no connection at the moment"));
     }
-    return connection.call(path, this.options.callTimeoutMs, start);
+    if (this.#commits === 0) return connection.call(path, readTimeoutMs, start);
+    const { commit } = this.options.timeouts;
+    return connection.call(path, commit.ms, start, () => commit.missed());
   }
 
   #beat(timeoutMs: number): void {
     const exists = (client: Client, done: Parameters<Client["exists"]>[2]) => client.exists("/", done);
     // A failed call has closed the connection, which starts the reconnect.
-    this.#connection?.call("/", Math.min(timeoutMs, this.options.callTimeoutMs), exists).catch(() => {});
+    this.#call("/", exists, Math.min(timeoutMs, this.options.callTimeoutMs)).catch(() => {});
   }
 
   #use(connection: ZooKeeperConnection): void {
@@ -278,15 +309,18 @@ class ZooKeeperSession extends SessionBase {
   }
 
   async #reconnect(): Promise<void> {
-    const { options } = this;
+    const { options, options: { clock, timeouts: { resume } } } = this;
     for (let round = 1; !this.#closing; round++) {
+      let silent = 0;
       for (const server of rotated(options.servers, options.random)) {
         try {
           const session = this.#credentials;
+          const startMs = clock.monotonicMs();
           const connection = await ZooKeeperConnection.open(
-            { ...options, server, session },
-            options.callTimeoutMs,
+            { ...options, server, session, onSilence: () => silent++ },
+            resume.ms,
           );
+          resume.answered(clock.monotonicMs() - startMs);
           return this.#closing ? await connection.closeSession(options.callTimeoutMs) : this.#use(connection);
         } catch (error) {
           if (hasFault(error, "session-expired")) return this.#expire();
@@ -295,6 +329,9 @@ class ZooKeeperSession extends SessionBase {
           options.log("warn", "cannot reconnect to ZooKeeper; retrying", { error: messageOf(error) });
         }
       }
+      // A leader that hangs silences its followers too, but only until they notice. Then they refuse at once.
+      if (silent === options.servers.length) resume.missed();
+      else resume.shorten();
       const backoffMs = round <= ELECTION.rounds ? ELECTION.backoffMs : BACKOFF_MS;
       await options.clock.sleep(backoffMs / 2 + options.random.below(backoffMs / 2));
     }

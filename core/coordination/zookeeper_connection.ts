@@ -58,6 +58,8 @@ interface ConnectionOptions {
   readonly clock: Clock;
   /** Called when the server refuses a request for a reason that only an operator can remove. */
   readonly onRefusal: (reason: string) => void;
+  /** Called if the attempt to connect times out. */
+  readonly onSilence?: () => void;
 }
 
 /** Returns the certificates for a new connection, or undefined if it has no TLS. */
@@ -68,6 +70,8 @@ export function certificatesOf(
 }
 
 type Done<T> = (error: Exception | null | undefined, value: T) => void;
+/** Begins a call of the library. */
+export type Start<T> = (client: Client, done: Done<T>) => void;
 
 /**
  * A connection to one server. It ends at the first sign of trouble, and all its calls with it. Then the session may
@@ -121,15 +125,18 @@ export class ZooKeeperConnection {
     else this.#onEnd = listener;
   }
 
-  /** Calls the library. If the server is silent for `timeoutMs`, the connection ends. */
-  call<T>(path: string, timeoutMs: number, start: (client: Client, done: Done<T>) => void): Promise<T> {
+  /** Calls the library. If the server is silent for `timeoutMs`, `onSilence` is called, and the connection ends. */
+  call<T>(path: string, timeoutMs: number, start: Start<T>, onSilence?: () => void): Promise<T> {
     return new Promise((resolve, reject) => {
       if (this.#ended) return reject(this.#loss(path, "the connection has ended"));
       const fail = (error: CoordinatorError) => {
         cancel();
         reject(error);
       };
-      const cancel = this.options.clock.after(timeoutMs, () => this.#end(`no reply within ${timeoutMs} ms`));
+      const cancel = this.options.clock.after(timeoutMs, () => {
+        onSilence?.();
+        this.#end(`no reply within ${timeoutMs} ms`);
+      });
       const sentMs = this.options.clock.monotonicMs();
       this.#pending.add(fail);
       const done: Done<T> = (error, value) => {
@@ -171,7 +178,7 @@ export class ZooKeeperConnection {
         if (state === SESSION_EXPIRED || state === DISCONNECTED) this.#end(this.#whyClosed());
       });
       client.connect();
-    });
+    }, this.options.onSilence);
     // By itself, the library would connect again and again.
     manager.connect = () => {};
     await connected;

@@ -6,7 +6,7 @@ import { ONLY_WITH_MASTER, remediesFor } from "./remedies.ts";
 import { machineProblems } from "./voters.ts";
 import { type ClusterView, startedAs } from "./cluster_view.ts";
 import type { ServerStatus } from "../client/api.ts";
-import { UnreachableError } from "../platform/errors.ts";
+import { KvError, UnreachableError } from "../platform/errors.ts";
 import { membersOf, standInOf } from "../ring/ring.ts";
 
 /** Whether the error means that the server has refused the password, or that the two sides disagree about TLS. */
@@ -17,12 +17,10 @@ export function isLoginProblem(error: ServerStatus["error"]): boolean {
 
 /** Why no server has returned the ring. */
 export function whyNoRing(servers: readonly ServerStatus[]): Cause {
-  if (servers.some(({ reply }) => reply?.active && reply.ringVersion > 0)) {
-    return {
-      what: "the servers have a ring that this version of kv cannot read: they may be older",
-      todo: "upgrade the servers first, or use the kv command of their version",
-    };
-  }
+  const withRing = servers.filter(({ reply, ringError }) =>
+    (reply?.active || ringError) && reply?.ringVersion
+  );
+  if (withRing.length > 0) return whyNotFetched(withRing);
   if (startedAs(servers) !== "processes") {
     return {
       what: "the servers are starting, and have not formed a cluster yet",
@@ -62,6 +60,24 @@ export function whyNoRing(servers: readonly ServerStatus[]): Cause {
     what: "no server answers",
     todo:
       "start the servers, or name others with --addr. A server prints its value for KV_ADDR when it starts",
+  };
+}
+
+/** Why these servers, which have a ring, did not return it. */
+function whyNotFetched(servers: readonly ServerStatus[]): Cause {
+  const isUnreadable = ({ ringError }: ServerStatus) =>
+    ringError instanceof KvError && (ringError.code === "refused" || ringError.code === "invalid");
+  const unreadable = servers.find(isUnreadable);
+  if (unreadable !== undefined) {
+    return {
+      what: `the servers have a ring that this version of kv cannot read: ${unreadable.ringError?.message}`,
+      todo: "use the kv command of their version. If they are older, you can also upgrade the servers first",
+    };
+  }
+  const reason = servers.find(({ ringError }) => ringError !== undefined)?.ringError?.message;
+  return {
+    what: `the servers have a ring, but did not return it${reason === undefined ? "" : `: ${reason}`}`,
+    todo: "they or this machine may be overloaded. Try again, with a longer --timeout-ms",
   };
 }
 

@@ -1,12 +1,12 @@
 /** A waiting master's failure detector for the master that holds the lock. */
 
-import { NodeWatch } from "./node_watch.ts";
+import { NodeWatch, type NodeWatchOptions } from "./node_watch.ts";
 import { answerOf } from "./view.ts";
 import type { RingKeeper } from "../cluster/rings.ts";
 import type { LockHolder } from "../coordination/lock.ts";
 import { isAbsence } from "../platform/errors.ts";
-import { AdaptiveTimeout, type OwnTime } from "../platform/own_time.ts";
-import type { Address, Cancel, World } from "../platform/ports.ts";
+import { AdaptiveTimeout } from "../platform/own_time.ts";
+import type { Address, Cancel } from "../platform/ports.ts";
 import { routing } from "../rpc/messages.ts";
 
 const PING_PERIOD_MS = 250;
@@ -17,8 +17,7 @@ const TIMER_SLACK_MS = 5;
 /** The timeout of a ping to the active master. It is long, because a late reply still shows how busy that master is. */
 const LATE_REPLY_MS = 5000;
 
-interface HolderWatchOptions extends Pick<World, "clock" | "transport" | "log" | "isAlone"> {
-  readonly time: OwnTime;
+interface HolderWatchOptions extends NodeWatchOptions {
   readonly rings: RingKeeper;
   /**
    * Called when the active master may have to be deposed, and later whenever an input of this master's decisions
@@ -27,7 +26,7 @@ interface HolderWatchOptions extends Pick<World, "clock" | "transport" | "log" |
   readonly changed: () => void;
 }
 
-/** What a waiting master knows of the holder of the lock `master`. Times are {@link OwnTime}. */
+/** What a waiting master knows of the holder of the lock `master`. Times are `OwnTime`. */
 interface Watched {
   readonly holder: LockHolder;
   hasReplied: boolean;
@@ -71,6 +70,11 @@ export class HolderWatch {
   get toDepose(): LockHolder | undefined {
     if (!this.#hasFailed()) return undefined;
     return this.#watched?.isGone || this.#isReplicaSilent() ? this.#watched?.holder : undefined;
+  }
+
+  /** Whether nothing listens at the holder's address. */
+  get isHolderGone(): boolean {
+    return this.#watched?.isGone === true;
   }
 
   get isHolderWell(): boolean {

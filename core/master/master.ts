@@ -18,15 +18,18 @@ import { bindRouting, messageFor, RingKeeper } from "../cluster/rings.ts";
 import { bindSettings, settingsStatus } from "../cluster/settings.ts";
 import { VERSION } from "../platform/version.ts";
 import { type ServerOptions, SessionLoop, type SessionUser } from "../cluster/session.ts";
+import { Successors } from "../cluster/successors.ts";
 import type { Session } from "../coordination/coordinator.ts";
 import { breakLock, lockHolder, LockRequest, queueOf } from "../coordination/lock.ts";
 import { type ArchiverHost, Archiving, type HostedArchiver } from "./archiving.ts";
 import { HolderWatch } from "./holder_watch.ts";
 import { Leader, notInCharge, type RingRequest } from "./leader.ts";
 import { TlsStages, type TlsStagesOptions } from "./tls_stages.ts";
+import type { NodeWatchOptions } from "./node_watch.ts";
 import type { MachinePolicy } from "./view.ts";
 import { advertisedFor } from "../platform/address.ts";
 import { KvError } from "../platform/errors.ts";
+import { GracefulStop } from "../platform/graceful_stop.ts";
 import { Listeners } from "../platform/listeners.ts";
 import { eventLoopDelay, type Metric } from "../platform/metrics.ts";
 import { OwnTime } from "../platform/own_time.ts";
@@ -90,6 +93,7 @@ interface MasterOptions extends ServerOptions, TlsStagesOptions {
   readonly isBesideOwner?: () => boolean;
   /** Returns whether the ring marks the node on this machine as a straggler. This master is then slow too, and resigns. */
   readonly isBesideStraggler?: () => boolean;
+  readonly silences?: NodeWatchOptions["silences"];
   /** The rules for a cluster of `kv server --peers`. It is undefined in other layouts. */
   readonly policy?: MachinePolicy | undefined;
   /** Makes the archiver, if the master has an archive. */
@@ -120,6 +124,7 @@ export class Master implements SessionUser {
   readonly #holderWatch: HolderWatch;
   readonly #archiving: Archiving;
   readonly #tlsStages: TlsStages;
+  readonly #graceful: GracefulStop;
   #listener: Listener | undefined;
   #lock: LockRequest | undefined;
   readonly #resignedMs = new Map<Resignation, number>();
@@ -143,9 +148,11 @@ export class Master implements SessionUser {
     this.#startedMs = world.clock.monotonicMs();
     this.#time = new OwnTime(world.clock, world.isAlone);
     this.#loop = new SessionLoop(options, POLL_PERIOD_MS, this);
+    this.#graceful = options.gracefulStop ?? new GracefulStop();
     this.#holderWatch = new HolderWatch({
       ...world,
       time: this.#time,
+      silences: options.silences,
       rings: this.#rings,
       changed: this.#loop.wake,
     });
@@ -219,6 +226,7 @@ export class Master implements SessionUser {
       this.access,
     );
     this.#archiving.archiver?.start();
+    this.#graceful.onBegin(this.#loop.wake);
     this.#loop.wake();
   }
 
@@ -227,6 +235,7 @@ export class Master implements SessionUser {
     await this.#archiving.archiver?.stop();
   }
 
+  /** Stops the master. If it is the active one, it waits until another has taken over. */
   stop(): Promise<void> {
     return this.#stop(undefined);
   }
@@ -248,6 +257,7 @@ export class Master implements SessionUser {
         leader === undefined && this.#watchHolder(session),
       ]);
       this.#masters = [...new Set([...masters, this.address])].sort();
+      if (leader === undefined && this.#graceful.hasBegun) return await this.#standBack(session);
       this.#lock ??= this.#enterLock(session);
       if (leader === undefined && this.options.isBesideStraggler?.()) await this.#queueLast(session);
       if (leader === undefined || registered === undefined || leader !== this.#leader) return;
@@ -284,19 +294,53 @@ export class Master implements SessionUser {
   }
 
   #stop(error: Error | undefined): Promise<void> {
-    this.#stopping ??= this.#shutDown().then(() => this.#stopped.resolve(error), this.#stopped.resolve);
+    this.#stopping ??= this.#shutDown(error === undefined).then(
+      () => this.#stopped.resolve(error),
+      this.#stopped.resolve,
+    );
     return this.#stopping;
   }
 
-  async #shutDown(): Promise<void> {
+  async #shutDown(isGraceful: boolean): Promise<void> {
     this.#health.set(false);
     this.#tlsStages.stop();
     if (this.#archiving.archiver !== undefined) await this.stopArchiver();
+    const wasActive = this.active;
     this.#deposed();
     await this.#loop.stop();
     this.#holderWatch.follow(undefined);
+    if (isGraceful && wasActive) await this.#awaitSuccessor();
     await this.#listener?.close();
     this.#time.stop();
+  }
+
+  async #awaitSuccessor(): Promise<void> {
+    const { world } = this.options;
+    const successors = new Successors(world);
+    const others = this.#masters.filter((address) => address !== this.address);
+    const isOver = await this.#graceful.waitFor(world.clock, () => {
+      const staying = others.filter((address) => successors.stays(address));
+      return staying.length === 0 || staying.some((address) => successors.isActiveMaster(address))
+        ? "over"
+        : "moving";
+    });
+    if (!isOver) world.log("warn", "the master stops before another one has become active");
+  }
+
+  /**
+   * Keeps a waiting master out of the lock's queue while its process stops, or the lock would have to move twice. It
+   * queues only if no other master does, since its node needs one to hand over.
+   */
+  async #standBack(session: Session): Promise<void> {
+    const lock = this.#lock;
+    const queue = await queueOf(session, this.#paths.masterLock);
+    if (lock !== this.#lock || this.#leader !== undefined) return;
+    if (queue.every((path) => path === lock?.path)) {
+      this.#lock ??= this.#enterLock(session);
+    } else if (lock?.path !== undefined && queue[0] !== lock.path) {
+      this.#lock = undefined;
+      void lock.release();
+    }
   }
 
   #fail(error: Error): void {
@@ -306,7 +350,7 @@ export class Master implements SessionUser {
 
   #bind(services: Services): void {
     bindRouting(services, this.#rings, this.options.world.clock, {
-      ping: () => this.#ping(),
+      ping: () => ({ ...this.#ping(), isStopping: this.#isStopping || undefined }),
       status: () => this.#status(),
     });
     bindHistory(services, this.#rings, this.options.world.clock);
@@ -375,6 +419,8 @@ export class Master implements SessionUser {
    * node in the lock still exists.
    */
   async #deposeFailedHolder(session: Session): Promise<void> {
+    // A stopping process is busy, and may take a holder for silent that is moving its slots.
+    if (this.#isStopping && !this.#holderWatch.isHolderGone) return;
     const holder = this.#holderWatch.toDepose;
     if (holder === undefined || !await breakLock(session, holder)) return;
     this.options.world.log("warn", "deposed the active master, which does not answer", {
@@ -489,6 +535,10 @@ export class Master implements SessionUser {
       policy: this.options.policy,
     });
     this.#loop.wake();
+  }
+
+  get #isStopping(): boolean {
+    return this.#graceful.hasBegun || this.#stopping !== undefined;
   }
 
   #ping() {

@@ -8,6 +8,7 @@ import { isAbsence } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
 import { AdaptiveTimeout, type OwnTime, timeoutAfter } from "../platform/own_time.ts";
 import type { Address, Cancel, World } from "../platform/ports.ts";
+import type { Silences } from "../platform/silences.ts";
 import type { RingMark } from "../ring/document.ts";
 import { keyOf, membersOf, type NodeRef, type Ring } from "../ring/ring.ts";
 import { cluster } from "../rpc/server_messages.ts";
@@ -59,8 +60,10 @@ const PROMPT_SUCCESSOR_GRACE_MS = 4000;
  */
 const OUTAGE_PAUSED_SHARE = 0.25;
 
-interface NodeWatchOptions extends Pick<World, "clock" | "transport" | "log" | "isAlone"> {
+export interface NodeWatchOptions extends Pick<World, "clock" | "transport" | "log" | "isAlone"> {
   readonly time: OwnTime;
+  /** Returns what the node in the master's process knows of the silence of others, if there is such a node. */
+  readonly silences?: (() => Pick<Silences, "silentMs" | "sinceArrivalMs"> | undefined) | undefined;
   /** Called when an input of the master's decisions has changed. */
   readonly changed: () => void;
 }
@@ -145,7 +148,8 @@ export class NodeWatch {
     const lost = new Map<string, Loss>();
     for (const seen of this.#watched.values()) {
       if (!seen.inRing) continue;
-      const loss = seen.judge(nowMs, this.#gatheredMs, () => this.#leavesOneReplica(seen.ref));
+      const gatheredMs = this.#hasWaitedBefore(seen.ref) ? nowMs : this.#gatheredMs;
+      const loss = seen.judge(nowMs, gatheredMs, () => this.#leavesOneReplica(seen.ref));
       if (loss !== undefined) lost.set(seen.ref.id, loss);
       if (loss !== undefined && loss !== seen.loss) {
         const { ref, address } = seen;
@@ -154,6 +158,14 @@ export class NodeWatch {
       seen.loss = loss;
     }
     return lost;
+  }
+
+  /** Whether the node beside this master has already waited for a process as long as a new master would. */
+  #hasWaitedBefore({ id }: NodeRef): boolean {
+    const silences = this.options.silences?.();
+    if (silences === undefined) return false;
+    const silentMs = silences.silentMs(id);
+    return Math.min(silentMs, silences.sinceArrivalMs) >= FIRST_CONTACT_MS || silentMs >= GATHERING_MS;
   }
 
   /** Whether a slot of this owner should have three replicas or more, and a failover may leave it with one. */

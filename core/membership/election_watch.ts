@@ -12,6 +12,8 @@ import type { Clock } from "../platform/ports.ts";
  * machine an election may only be slow.
  */
 const FIRST_WAIT_MS = 1000;
+/** The first wait of a server with the long limits. Beside a slow voter, an election takes seconds. */
+const PATIENT_FIRST_WAIT_MS = 10_000;
 const WAIT_MS_MAX = 30_000;
 
 /**
@@ -37,7 +39,8 @@ export class ElectionWatch {
       return [];
     }
     const nowMs = this.clock.monotonicMs();
-    const stall = this.#stall ??= { dueMs: nowMs + FIRST_WAIT_MS, waitMs: FIRST_WAIT_MS };
+    const waitMs = own.isPatient ? PATIENT_FIRST_WAIT_MS : FIRST_WAIT_MS;
+    const stall = this.#stall ??= { dueMs: nowMs + waitMs, waitMs };
     const mates = generationMates(survey).filter((mate) => mate !== own);
     // Only one end of a connection needs to reconnect: the one with the higher ID, unless the other serves, and so does
     // nothing.

@@ -5,7 +5,7 @@ import type { Address, Clock, Transport } from "../platform/ports.ts";
 import { peers } from "../rpc/server_messages.ts";
 import { type Generation, type Greeting, Origin } from "../../proto/gen/kv/v1/peers.ts";
 
-const HELLO_TIMEOUT_MS = 1000;
+export const HELLO_TIMEOUT_MS = 1000;
 
 /**
  * A machine that gave no usable greeting (reply to the call `Hello`). It may have any data, so it never counts as

@@ -3,14 +3,17 @@
 import { missingMembers } from "./decide.ts";
 import { ElectionWatch } from "./election_watch.ts";
 import { isLegacy, isServed, present, type Survey } from "./greetings.ts";
+import { dependsOnSlowVoter, Patience, type Round } from "./patience.ts";
 import { isSwitched } from "./secret_switch.ts";
 import { generationMates, isMajority, isVoter, newestVoters, ownVoterId } from "./voters.ts";
 import type { LocalZooKeeper, Setup } from "./zookeeper.ts";
 import type { Session } from "../coordination/coordinator.ts";
-import type { World } from "../platform/ports.ts";
-import type { Participant } from "../../proto/gen/kv/v1/peers.ts";
+import type { Address, World } from "../platform/ports.ts";
 
-/** After a power loss, a member waits this long for all its peers, so that the master sees the rings of all. */
+/**
+ * After a power loss, a member waits until each missing peer has been greeted in vain for this long, so that the master
+ * sees the rings of all.
+ */
 const PEERS_WAIT_MS = 10_000;
 /**
  * How long an empty machine waits for a silent peer before it starts ZooKeeper. A peer of version 0.4 is silent until
@@ -56,17 +59,26 @@ export class LocalServer {
   #starts = 0;
   #notBeforeMs = 0;
   #isWaitingForPeers = true;
+  /** For how long each machine that this one waits for has been greeted in vain, by address. */
+  #missedMs = new Map<Address, number>();
   /** The watch on the elections of the server's current run. */
   #elections: ElectionWatch | undefined;
+  readonly #patience = new Patience();
+  /** Whether the server's current run has been seen to listen for votes. */
+  #isListening = false;
   #trial: { readonly atMs: number; readonly failure: string | undefined } | undefined;
   #isOnTrial = false;
   readonly #startedMs: number;
 
-  /** `preferredId` is the ZooKeeper server ID that this machine takes if it is free. */
+  /**
+   * `preferredId` is the ZooKeeper server ID that this machine takes if it is free. `lostLeader` is called when the
+   * server ceases to serve.
+   */
   constructor(
     private readonly world: Pick<World, "clock" | "log">,
     private readonly zooKeeper: LocalZooKeeper,
     private readonly preferredId: number,
+    private readonly lostLeader: () => void,
   ) {
     this.#startedMs = world.clock.monotonicMs();
   }
@@ -74,6 +86,16 @@ export class LocalServer {
   /** The ID under which the server runs; 0 if it does not. */
   get id(): number {
     return this.#setup?.id ?? 0;
+  }
+
+  /** Whether the server runs with the long time limits, or is about to. */
+  get isPatient(): boolean {
+    return this.#patience.isPatient;
+  }
+
+  /** Whether the server has been started, and does not listen for votes yet. */
+  get isStarting(): boolean {
+    return this.#setup !== undefined && !(this.#isListening && this.zooKeeper.isRunning);
   }
 
   /** Whether the server has data, and can start with it. */
@@ -114,7 +136,8 @@ export class LocalServer {
   async found({ own }: Survey): Promise<void> {
     await this.clear();
     const list = { voters: own.generation!.firstVoters, version: 0 };
-    this.#start({ id: list.voters[0]!.id, list, certificate: own.generation, isFounder: true });
+    const { isPatient } = this;
+    this.#start({ id: list.voters[0]!.id, list, certificate: own.generation, isFounder: true, isPatient });
   }
 
   /**
@@ -146,10 +169,15 @@ export class LocalServer {
    * Starts or restarts this machine's ZooKeeper as needed. Call it after each round of greetings, unless the machine
    * takes part in founding an ensemble whose first ring is not written yet.
    */
-  async keepRunning(survey: Survey): Promise<void> {
-    if (this.#setup === undefined && !this.#mayStart(survey)) return;
+  async keepRunning(round: Round): Promise<void> {
+    const { survey } = round;
+    if (this.#setup === undefined && !this.#mayStart(round)) return;
     if (this.failure !== undefined) return await this.try();
-    const reason = this.#whyUnusable(survey);
+    this.#patience.advance(round);
+    if (this.zooKeeper.isRunning && this.#setup?.isPatient === !this.isPatient) {
+      await this.#endForOtherLimits();
+    }
+    const reason = this.#whyUnusable(round);
     if (reason !== undefined) {
       const { output } = this.zooKeeper;
       this.world.log("warn", "ZooKeeper starts again without its data", { reason, output });
@@ -160,6 +188,7 @@ export class LocalServer {
     if (this.#setup !== undefined && this.#setup.id !== id) await this.stop();
     if (this.zooKeeper.isRunning) {
       this.connect();
+      this.#isListening ||= survey.own.serves || await this.zooKeeper.isListening();
       return await this.#mendElection(survey);
     }
     if (this.world.clock.monotonicMs() < this.#notBeforeMs) return;
@@ -171,6 +200,16 @@ export class LocalServer {
       if (!this.isTried) return;
     }
     this.#start(this.#setupOf(survey, id));
+  }
+
+  /** Ends the server, which reads its limits only when it starts. That run does not count as a failed start. */
+  async #endForOtherLimits(): Promise<void> {
+    if (this.isPatient) {
+      this.world.log("warn", "a voter misses the time limits, so ZooKeeper restarts with long ones");
+    } else this.world.log("info", "all voters are well, so ZooKeeper restarts with its short time limits");
+    this.#starts = Math.max(0, this.#starts - 1);
+    this.#notBeforeMs = 0;
+    await this.#end();
   }
 
   async #mendElection(survey: Survey): Promise<void> {
@@ -200,7 +239,11 @@ export class LocalServer {
     const session = await this.zooKeeper.coordinator.open();
     try {
       await this.zooKeeper.makeDurable();
-      if (setup === this.#setup) this.#session = session;
+      if (setup !== this.#setup) return;
+      this.#session = session;
+      session.onState((state) => {
+        if (state === "suspended") this.lostLeader();
+      });
     } finally {
       if (this.#session !== session) await session.close();
     }
@@ -232,33 +275,34 @@ export class LocalServer {
     const pauseMs = Math.min(RESTART_MS_MIN * 2 ** this.#starts, RESTART_MS_MAX);
     this.#notBeforeMs = this.world.clock.monotonicMs() + pauseMs;
     this.#starts++;
+    this.#isListening = false;
     this.#elections = new ElectionWatch(this.world.clock);
     this.zooKeeper.start(setup);
   }
 
-  #mayStart(survey: Survey): boolean {
+  #mayStart({ survey, stepMs }: Round): boolean {
     const { own, others, absent } = survey;
     const upMs = this.world.clock.monotonicMs() - this.#startedMs;
-    const isAnySilent = absent.some(({ address, cause }) =>
-      cause === "silent" && own.peers.includes(address)
-    );
+    const silent = absent.filter(({ address, cause }) => cause === "silent" && own.peers.includes(address));
     const isAnyOlder = absent.some(({ cause }) => cause === "older");
-    const isUnanswered = ({ address }: Participant) =>
-      !present(survey).some((each) => each.address === address);
     // An empty machine needs a server only to join an ensemble of version 0.4. That server cannot vote.
-    const isSilentTooLong = isAnySilent && upMs >= SILENCE_WAIT_MS;
+    const isSilentTooLong = silent.length > 0 && upMs >= SILENCE_WAIT_MS;
     if (!own.isMember) return isAnyOlder || others.some(isLegacy) || isSilentTooLong;
     // The ring knows the members better than --peers does, which may name machines that have been replaced.
-    const isAnyMissing = own.ringVersion === 0 ? isAnySilent : missingMembers(survey).some(isUnanswered);
-    if (!isAnyMissing || isAnyOlder || isServed(survey) || upMs >= PEERS_WAIT_MS) {
-      this.#isWaitingForPeers = false;
-    }
+    const missing = (own.ringVersion === 0 ? silent : missingMembers(survey))
+      .filter(({ address }) => !present(survey).some((each) => each.address === address));
+    const before = this.#missedMs;
+    this.#missedMs = new Map(
+      missing.map(({ address }) => [address, (before.get(address) ?? -stepMs) + stepMs]),
+    );
+    const isOver = this.#missedMs.values().every((missedMs) => missedMs >= PEERS_WAIT_MS);
+    if (isOver || isAnyOlder || isServed(survey)) this.#isWaitingForPeers = false;
     return !this.#isWaitingForPeers;
   }
 
   /** Why the server must give up its data; undefined if it may keep it. */
-  #whyUnusable(survey: Survey): string | undefined {
-    const { own } = survey;
+  #whyUnusable(round: Round): string | undefined {
+    const { survey, survey: { own } } = round;
     const damage = this.#damage;
     if (damage !== undefined) return damage;
     const newest = newestVoters(survey);
@@ -276,7 +320,8 @@ export class LocalServer {
     // If a voter is out of reach, that may be the leader, and nothing is wrong with this server.
     const isLeftOut = !own.serves && answering.length === newest.voters.length &&
       isMajority(serving.length, newest.voters);
-    this.#stuckRounds = isLeftOut ? this.#stuckRounds + 1 : 0;
+    // A leader with the short limits drops a slow follower. Its data is sound, and the next election may need it.
+    this.#stuckRounds = isLeftOut && !dependsOnSlowVoter(round) ? this.#stuckRounds + 1 : 0;
     if (own.serves) this.#stuckRoundsMax = STUCK_ROUNDS;
     if (this.#stuckRounds <= this.#stuckRoundsMax) return undefined;
     this.#stuckRoundsMax *= 2;
@@ -300,7 +345,7 @@ export class LocalServer {
    */
   #setupOf(survey: Survey, id: number): Setup {
     const { address, generation } = survey.own;
-    const common = { id, certificate: generation, isFounder: false };
+    const common = { id, certificate: generation, isFounder: false, isPatient: this.isPatient };
     const saved = this.zooKeeper.savedVoters();
     const isListed = saved?.voters.some((voter) => voter.id === id && voter.address === address) ?? false;
     if (saved !== undefined && isListed && this.zooKeeper.hasData()) return { ...common, list: saved };

@@ -11,6 +11,7 @@ import { KvError } from "../platform/errors.ts";
 import type { Address } from "../platform/ports.ts";
 import { SETTINGS } from "../platform/settings.ts";
 import type { TlsWorld } from "../platform/tls_transition.ts";
+import type { Silences } from "../platform/silences.ts";
 import { ringToMessage } from "../ring/document.ts";
 import { isBlank, membersOf, type NodeRef, type Ring, zoneOf } from "../ring/ring.ts";
 import type {
@@ -61,6 +62,7 @@ export interface LocalNode {
   readonly lastRing: Ring | undefined;
   /** Whether this node's large packets reach few other nodes, while theirs reach each other. */
   readonly isBehindNarrowLinks: boolean;
+  readonly silences: Pick<Silences, "heard"> | undefined;
   /** Saves the node's newest ring, and resolves when it is on disk. */
   saveRing(): Promise<void>;
   /**
@@ -158,6 +160,8 @@ export class LocalState {
       zooKeeperFailure: this.server.failure,
       tlsStage: ring?.tls?.stage,
       isUntried: !this.server.isTried,
+      isPatient: this.server.isPatient,
+      isZooKeeperStarting: this.server.isStarting,
       zone: zoneOf({ address, zone: config.zone === SETTINGS.zone.default ? undefined : config.zone }),
     };
   }

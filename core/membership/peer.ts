@@ -8,28 +8,41 @@ import {
   type Answers,
   greet,
   hasMoved,
+  HELLO_TIMEOUT_MS,
   isLoneServer,
   isServed,
   keepsData,
   type Survey,
 } from "./greetings.ts";
+import { LateGreetings } from "./late_greetings.ts";
 import { mayRetire } from "./leaving.ts";
 import { type LocalNode, LocalState, type PeerOptions } from "./local_state.ts";
 import { LocalServer } from "./local_server.ts";
+import type { Round } from "./patience.ts";
 import { PortWatch } from "./port_watch.ts";
 import { problemOf } from "./problems.ts";
 import { planRecovery } from "./recovery.ts";
 import { isRotated, rotationOf, SecretSwitch } from "./secret_switch.ts";
 import { isDrainedAddress } from "./strangers.ts";
+import { awaitOtherLeader, canCommit } from "./succession.ts";
 import { surveyOf } from "./survey.ts";
-import { generationMates, isVoter, newestVoters, VOTERS_MIN, wantedVoters } from "./voters.ts";
+import {
+  generationMates,
+  isMajority,
+  isVoter,
+  newestVoters,
+  tallyOf,
+  VOTERS_MIN,
+  wantedVoters,
+} from "./voters.ts";
 import { pathsBelow } from "../cluster/registry.ts";
 import { known } from "../platform/assert.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
+import type { GracefulStop } from "../platform/graceful_stop.ts";
 import { SINGLE_SLOT } from "../platform/limits.ts";
 import type { Address, Call, Cancel, Services } from "../platform/ports.ts";
 import { isTlsStage } from "../platform/tls_transition.ts";
-import { settingsDifference } from "../ring/ring.ts";
+import { isStraggler, membersOf, settingsDifference } from "../ring/ring.ts";
 import { admin } from "../rpc/messages.ts";
 import { peers } from "../rpc/server_messages.ts";
 import type { RecoverRequest, RecoveryPlan } from "../../proto/gen/kv/v1/admin.ts";
@@ -49,6 +62,8 @@ const CALM_PAUSE_MS = 1000;
  */
 const CALLER_MS = 5000;
 const LOG_PERIOD_MS = 10_000;
+/** The most that the time between two rounds counts for a wait. If it was longer, this process was paused or busy. */
+const STEP_MS_MAX = CALM_PAUSE_MS + HELLO_TIMEOUT_MS;
 
 export class Peer {
   /** The coordinator of this machine's master and node. */
@@ -56,6 +71,7 @@ export class Peer {
   readonly #server: LocalServer;
   readonly #secretSwitch: SecretSwitch;
   readonly #portWatch: PortWatch;
+  readonly #late: LateGreetings;
   #attached: { readonly state: LocalState; readonly founder: Founder } | undefined;
   /** The other machines' replies in the last round of greetings, or undefined before the first round. */
   #answers: Answers | undefined;
@@ -64,6 +80,10 @@ export class Peer {
   /** The queue in which rounds of greetings and requests of `kv admin recover` run one at a time. */
   readonly #changes = new Serial();
   #cancelPause: Cancel = () => {};
+  /** Whether the machine waits for its next round, and all was well in the last one. */
+  #isResting = false;
+  /** When a round last looked after this machine's ZooKeeper. */
+  #steppedMs: number | undefined;
   /** Whether this machine has stopped greeting the others for good. */
   #isHalted = false;
   #isToRunAlone = false;
@@ -82,7 +102,8 @@ export class Peer {
       "this machine among its peers",
     );
     this.coordinator = new Gate(zooKeeper.coordinator);
-    this.#server = new LocalServer(world, zooKeeper, listed.id);
+    this.#server = new LocalServer(world, zooKeeper, listed.id, () => this.#hurry());
+    this.#late = new LateGreetings(world);
     this.#portWatch = new PortWatch(world.clock, zooKeeper);
     this.#secretSwitch = new SecretSwitch(options.secrets, options.config.root);
   }
@@ -114,9 +135,9 @@ export class Peer {
     const founder = new Founder(this.options, state, this.#server);
     this.#attached = { state, founder };
     this.#isJoining = node.clusterId === undefined;
-    services.unary(peers.hello, ({ address }) => {
+    services.unary(peers.hello, ({ address, wantsProof }) => {
       if (address !== "") this.#callers.set(address, this.options.world.clock.monotonicMs());
-      return this.#greeting();
+      return wantsProof ? this.#provenGreeting() : this.#greeting();
     });
     services.unary(peers.report, (request) => state.report(request));
     services.unary(admin.recover, (request) => this.#changes.run(() => this.#recover(request)));
@@ -130,6 +151,13 @@ export class Peer {
     const problem = this.#problem(survey);
     const reached = this.#reached();
     return { voters, serves, problem, isLastMember, blockedVoters: this.#portWatch.blocked, reached };
+  }
+
+  /** Whether a majority of the voters has answered the last round of greetings, and can vote. */
+  get hasVoters(): boolean {
+    if (this.#attached === undefined) return false;
+    const { voters, able } = tallyOf(this.#lastSurvey());
+    return isMajority(able, voters);
   }
 
   #reached(): Address[] {
@@ -183,11 +211,17 @@ export class Peer {
     }
   }
 
-  async stop(): Promise<void> {
+  /** Stops this machine's ZooKeeper. If that has served, it waits until the others do without it. */
+  async stop(stop: GracefulStop): Promise<void> {
     this.#halt();
     await this.#server.abortTrial();
     await this.#changes.ended();
-    await (this.#attached?.state.files.isDrained() ? this.#server.clear() : this.#server.stop());
+    if (this.#attached?.state.files.isDrained()) return await this.#server.clear();
+    const survey = this.#server.session && this.#lastSurvey();
+    await this.#server.stop();
+    const { world } = this.options;
+    if (survey === undefined || await awaitOtherLeader(world, survey, stop)) return;
+    world.log("warn", "this machine stops before the other voters have a leader");
   }
 
   get #state(): LocalState {
@@ -205,7 +239,9 @@ export class Peer {
 
   #pause(pauseMs: number): void {
     if (this.#isHalted) return;
+    this.#isResting = pauseMs === CALM_PAUSE_MS;
     this.#cancelPause = this.options.world.clock.after(pauseMs, async () => {
+      this.#isResting = false;
       try {
         await this.#changes.run(() => this.#round());
         const isCalm = this.coordinator.isOpen && this.#server.session &&
@@ -218,6 +254,13 @@ export class Peer {
         this.#pause(BUSY_PAUSE_MS);
       }
     });
+  }
+
+  /** Begins the next round at once. A failover may be waiting for what it finds. */
+  #hurry(): void {
+    if (!this.#isResting) return;
+    this.#cancelPause();
+    this.#pause(0);
   }
 
   async #round(): Promise<void> {
@@ -305,6 +348,11 @@ export class Peer {
     return { ...survey.own, mates: mates.map(({ address }) => address) };
   }
 
+  async #provenGreeting(): Promise<Greeting> {
+    const serves = await canCommit(this.#server.session, this.options.config.root);
+    return { ...this.#greeting(), serves };
+  }
+
   /**
    * Moves this machine into another generation of the ZooKeeper ensemble. If ZooKeeper's data must go, it goes before
    * the generation is saved, so that it can never be taken for the new generation's.
@@ -349,7 +397,7 @@ export class Peer {
     if (hasMoved(own) || isLoneServer(own) || generation?.isOpen === false) return await this.#server.stop();
     // Its small votes would get through, so its ZooKeeper could win every election, and never copy its data to a follower.
     if (this.#state.node.isBehindNarrowLinks) return await this.#server.stop();
-    await this.#server.keepRunning(survey);
+    await this.#server.keepRunning(this.#roundOf(survey));
     if (generation === undefined) return await this.#joinLegacyEnsemble(survey);
     // A new cluster takes no write before it can survive the death of a machine.
     if (generation.origin !== Origin.NEW_CLUSTER || own.voters.length >= VOTERS_MIN || own.clusterId !== "") {
@@ -357,6 +405,20 @@ export class Peer {
     }
     await this.#secretSwitch.advance(survey, this.#server.session);
     await this.#changeVoters(survey);
+  }
+
+  #roundOf(survey: Survey): Round {
+    const nowMs = this.options.world.clock.monotonicMs();
+    const stepMs = Math.min(nowMs - (this.#steppedMs ?? nowMs), STEP_MS_MAX);
+    this.#steppedMs = nowMs;
+    const { lastRing: ring, silences } = this.#state.node;
+    const late = this.#late.advance(survey);
+    // The node's pings do not reach a machine that is very slow, or has a new address.
+    for (const { nodeId } of [...survey.others, ...late]) silences?.heard(nodeId);
+    const stragglers = (ring === undefined ? [] : membersOf(ring)).filter(isStraggler).map(({ address }) =>
+      address
+    );
+    return { survey, late, stragglers, stepMs };
   }
 
   async #joinLegacyEnsemble({ own }: Survey): Promise<void> {

@@ -34,6 +34,8 @@ export interface Setup {
    * copies its data.
    */
   readonly isFounder: boolean;
+  /** Whether the server gets the long time limits, which a slow voter can meet. See `patience.ts`. */
+  readonly isPatient: boolean;
 }
 
 export interface LocalZooKeeper {
@@ -53,6 +55,8 @@ export interface LocalZooKeeper {
   /** Returns why the server's saved list of voters cannot be trusted, or undefined if it can, or there is none. */
   damage(): string | undefined;
   start(setup: Setup): void;
+  /** Whether the running server has finished starting, and listens for votes. Never rejects. */
+  isListening(): Promise<boolean>;
   /**
    * Starts the stopped server once without data, so that it talks to nobody, and stops it again. Its data stays as it
    * is. Resolves with the reason if it cannot run. Never rejects.

@@ -11,6 +11,7 @@ import { bindDump } from "./dump.ts";
 import { Executor } from "./native/executor.ts";
 import { Expiry } from "./expiry.ts";
 import { bindFill } from "./fill.ts";
+import { SlotHandOver, SLOTS_MS_MIN, slotsThatNeed } from "./hand_over.ts";
 import { Holds } from "./holds.ts";
 import { Lists } from "./listing.ts";
 import { holdings, MasterCalls, Membership, UNLISTED } from "./membership.ts";
@@ -24,10 +25,12 @@ import { UnaryCalls } from "./native/unary_calls.ts";
 import { advertisedFor } from "../platform/address.ts";
 import { known } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
+import { GracefulStop } from "../platform/graceful_stop.ts";
 import { SINGLE_SLOT } from "../platform/limits.ts";
 import { Listeners } from "../platform/listeners.ts";
 import { type Metric } from "../platform/metrics.ts";
 import type { Address, Call, Caller, Cancel, Listener, Services } from "../platform/ports.ts";
+import type { Silences } from "../platform/silences.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import { hasLeft, isDrained, recordsDrains } from "../ring/departures.ts";
 import { checkSlots } from "../ring/keys.ts";
@@ -74,14 +77,14 @@ interface DataNodeOptions extends ReportedOptions {
 interface Peer {
   attach(services: Services, node: DataNode): void;
   status(): StatusReply["machine"];
+  /** Whether a majority of ZooKeeper's voters answers. */
+  readonly hasVoters: boolean;
 }
 
 /** A new data node reports ready when it has its share of the slots, or after this time. */
 const SHARE_WAIT_MS = 5000;
 /** How long a node that has left tries to delete its replicas. */
 const ORPHANS_WAIT_MS = 3000;
-/** The longest that a stopping node waits for others to take over. */
-const RETIRE_MS_MAX = 2000;
 
 /**
  * A node from start to stop: it serves the slots that it owns, and follows others. A standby only follows, until
@@ -97,6 +100,7 @@ export class DataNode {
   readonly access: RingAccess;
   readonly #saved: SavedRing;
   readonly #health = new Health();
+  readonly #graceful: GracefulStop;
   readonly #ready = Promise.withResolvers<void>();
   readonly #readyListeners = new Listeners<[NodeRole]>();
   /** The ring that the node has read from its data directory at its start, whether it uses that ring or not. */
@@ -135,6 +139,7 @@ export class DataNode {
     this.access = new RingAccess(this.#rings, () => this.#isInTouch, options.credentials);
     this.#rings.onRing((ring) => followTlsStage(options.world.certificates, ring));
     this.#startedMs = clock.monotonicMs();
+    this.#graceful = options.gracefulStop ?? new GracefulStop();
     this.#saved = new SavedRing(clock, disk, options.directory, log);
     this.#ready.promise.catch(() => {});
   }
@@ -238,6 +243,11 @@ export class DataNode {
     const { ring } = this.#rings;
     const self = this.#opened?.self;
     return ring !== undefined && self !== undefined && isStraggler({ unfit: unfitnessOf(ring, self) });
+  }
+
+  /** How long the other nodes have been silent. It is undefined until the storage is open. */
+  get silences(): Silences | undefined {
+    return this.#opened?.silences;
   }
 
   /** The node's metrics, for monitoring. */
@@ -389,7 +399,7 @@ export class DataNode {
     this.#slots.watches.bind(services);
     this.#slots.bind(services);
     bindRouting(services, this.#rings, clock, {
-      ping: () => this.#ping(),
+      ping: () => ({ ...this.#ping(), isStopping: this.#graceful.hasBegun || undefined }),
       status: (caller) => this.#status(caller),
     });
     bindHistory(
@@ -592,22 +602,24 @@ export class DataNode {
     void this.#slots.orphans.settle(ORPHANS_WAIT_MS).finally(() => this.#stop(undefined));
   }
 
-  /** Hands the node's slots over. Resolves when no slot needs it any more, or when no other node can take over. */
+  /** Hands the node's slots over. Resolves when no slot needs it any more, or when no other node takes over in time. */
   async #retire(): Promise<void> {
+    const { world, config: { minInSync }, peer } = this.options;
     const slots = this.#opened;
-    if (slots === undefined || !await this.#master?.answers()) return;
-    slots.retire();
-    const { promise, resolve } = Promise.withResolvers<void>();
-    const look = () => {
-      const { ring } = this.#rings;
-      if (ring === undefined || (!isNeeded(ring, this.self) && !slots.replicator.hasStoppedToAdd)) resolve();
-    };
-    const cancelLook = this.#rings.onRing(look);
-    const cancelWait = this.options.world.clock.after(RETIRE_MS_MAX, resolve);
-    look();
-    await Promise.race([promise, this.stopped]);
-    cancelLook();
-    cancelWait();
+    if (slots === undefined) return;
+    const masters = () => this.#membership?.masters ?? [];
+    const handOver = new SlotHandOver({
+      world,
+      slots,
+      minInSync,
+      masters,
+      hasVoters: () => peer?.hasVoters ?? false,
+    });
+    const stateOf = () =>
+      this.ring === undefined || this.#stopping !== undefined ? "over" : handOver.advance(this.ring);
+    if (await this.#graceful.waitFor(world.clock, stateOf, SLOTS_MS_MIN)) return;
+    const needing = slotsThatNeed(known(this.ring, "the ring of a hand-over"), this.self);
+    world.log("info", "the node stops before others have taken over from it", { slots: needing.length });
   }
 
   #fail(error: Error): void {
@@ -638,14 +650,6 @@ export class DataNode {
     // A record that has arrived already may be appended until the engine closes.
     await this.#opened?.engine.close(() => ownership?.cleanStop.save((slot) => ownership.isConfirmed(slot)));
   }
-}
-
-/**
- * Whether the process is still in an in-sync set that has other members. A stopping node waits until it has left those
- * sets.
- */
-function isNeeded({ slots }: Ring, self: NodeRef): boolean {
-  return slots.some(({ isr }) => isr.length > 1 && isr.some((ref) => sameRef(ref, self)));
 }
 
 /**

@@ -23,7 +23,7 @@ import { ringFromMessage } from "../ring/document.ts";
 import { awaitingRing, seemsLost } from "../ring/other_cluster.ts";
 import { takesOnlyStandbys } from "../ring/placement.ts";
 import { LEVEL, type NodeRef, type Ring, sameRef } from "../ring/ring.ts";
-import { admin, routing } from "../rpc/messages.ts";
+import { admin } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import type { Proposal, RefusedProposal } from "../../proto/gen/kv/v1/cluster.ts";
 import type { Ring as RingMessage } from "../../proto/gen/kv/v1/ring.ts";
@@ -331,16 +331,6 @@ export class MasterCalls {
     const reply = await Promise.race([call, replaced.promise]).finally(stopWatching);
     if (reply.ring !== undefined) this.offer(reply.ring);
     return reply.refused;
-  }
-
-  /** Whether the master replies. Without it, no slot can change owners. */
-  async answers(): Promise<boolean> {
-    try {
-      const { active } = await this.transport.call(this.#master, routing.ping, {}, RPC_TIMEOUT_MS);
-      return active;
-    } catch {
-      return false;
-    }
   }
 
   /** Reports a silent node. It is only a hint, and never throws. */

@@ -5,9 +5,11 @@
  */
 
 import { PacketWatch } from "./packet_watch.ts";
+import { isSilence } from "../platform/errors.ts";
 import { AdaptiveTimeout, type OwnTime, timeoutAfter } from "../platform/own_time.ts";
 import type { Cancel, Services, World } from "../platform/ports.ts";
 import { RecentDurations } from "../platform/recent_durations.ts";
+import type { Silences } from "../platform/silences.ts";
 import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import {
@@ -66,6 +68,8 @@ interface PeerWatchParts extends Pick<World, "clock" | "random" | "transport" | 
   readonly self: NodeRef;
   readonly ownership: Pick<Ownership, "ring" | "owners">;
   readonly time: OwnTime;
+  /** Gets the outcome of each ping. */
+  readonly silences: Silences;
   /** Tells the master that an owner has gone silent. */
   readonly suspect: (owner: NodeRef) => void;
 }
@@ -278,6 +282,7 @@ export class PeerWatch {
     this.#ring = ring;
     const others = ring === undefined ? [] : membersOf(ring).filter(({ ref }) => ref.id !== self.id);
     this.#packets.follow(others);
+    this.parts.silences.keepOnly(others.map(({ ref }) => ref.id));
     const before = this.#peers;
     this.#peers = new Map(others.map((member) => {
       const key = keyOf(member.ref);
@@ -301,6 +306,7 @@ export class PeerWatch {
   }
 
   #heard(peer: Peer): void {
+    this.parts.silences.heard(peer.member.ref.id);
     if (peer.isBroken) this.parts.log("info", "a link works again", { to: peer.member.address });
     const nowMs = this.parts.time.nowMs();
     if (peer.silentSinceMs !== undefined) peer.timeout.answered(nowMs - peer.silentSinceMs, nowMs);
@@ -326,10 +332,18 @@ export class PeerWatch {
   }
 
   async #answers(ref: NodeRef, address: string): Promise<boolean> {
-    const timeoutMs = this.#stretched(RPC_TIMEOUT_MS);
-    const reply = await this.parts.transport.call(address, routing.ping, {}, timeoutMs)
-      .catch(() => undefined);
-    return sameRef(reply?.node, ref);
+    const { silences, time, transport } = this.parts;
+    const askedMs = time.nowMs();
+    try {
+      const { node } = await transport.call(address, routing.ping, {}, this.#stretched(RPC_TIMEOUT_MS));
+      if (node?.id === ref.id) silences.heard(ref.id);
+      else silences.answeredFor(ref.id);
+      return sameRef(node, ref);
+    } catch (error) {
+      if (isSilence(error)) silences.unanswered(ref.id, askedMs);
+      else silences.answeredFor(ref.id);
+      return false;
+    }
   }
 
   /**
@@ -373,6 +387,7 @@ export class PeerWatch {
     this.#noteLeases(this.#followers());
     if (peer.silentSinceMs !== silentSinceMs) return;
     const tookMs = clock.monotonicMs() - sentMs;
+    if (reply?.isReached) this.parts.silences.answeredFor(peer.member.ref.id);
     if (witness !== undefined && reply?.isReached) this.#confirm(peer, witness, startMs, tookMs);
     else peer.hadOutage = true;
   }

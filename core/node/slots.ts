@@ -18,6 +18,7 @@ import { Sweeper } from "./sweeper.ts";
 import { Watches } from "./watches.ts";
 import type { Config } from "../platform/config.ts";
 import { counter, eventLoopDelay, gauge, histogram, type Metric } from "../platform/metrics.ts";
+import { Silences } from "../platform/silences.ts";
 import type { Clock, Services, World } from "../platform/ports.ts";
 import { type Awaited, awaitedBy } from "../replication/awaited.ts";
 import { Mender } from "../replication/mender.ts";
@@ -46,6 +47,7 @@ export class NodeSlots {
   readonly replicator: Replicator;
   readonly replica: Replica;
   readonly peers: PeerWatch;
+  readonly silences = new Silences({ nowMs: () => this.replica.watch.time.nowMs() });
   readonly orphans: Orphans;
   readonly disk: DiskWatch;
   readonly cpu: CpuWatch;
@@ -79,7 +81,7 @@ export class NodeSlots {
     changed: () => void,
   ) {
     this.#clock = world.clock;
-    const common = { ...config, ...world, self, engine };
+    const common = { ...config, ...world, self, engine, silences: this.silences };
     const recent = new RecentRecords(engine.limits.recentBytesMax);
     const uncommitted = this.uncommitted = new Uncommitted(config.pendingBytesMax);
     const confirm = () => this.replicator.confirm();

@@ -103,6 +103,11 @@ export function isAbsence(error: unknown): boolean {
   return error instanceof KvError && error.code === "refused";
 }
 
+/** Whether a call got no answer at all, not even one that shows another protocol or refuses the caller. */
+export function isSilence(error: unknown): boolean {
+  return error instanceof UnreachableError && !error.isTlsMismatch && !error.isWrongPort;
+}
+
 /** The text of anything that was thrown. */
 export function messageOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);

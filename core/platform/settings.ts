@@ -121,7 +121,7 @@ export const SETTINGS = {
   callTimeoutMs: integer({
     ...coordinator,
     about: "The timeout of one call to ZooKeeper; kv then tries another server. If it is not set, it is at " +
-      "most half of sessionTimeoutMs.",
+      "most half of sessionTimeoutMs. After a write has timed out, writes get five times as long until one is prompt.",
   }, { default: 1000, min: 50, max: 30_000, unit: "ms" }),
   registerLockMs: integer({
     ...coordinator,
@@ -206,8 +206,8 @@ export const SETTINGS = {
   waitForCopiesMs: orNever(integer({
     ...replication,
     about: "After a restart, a data node compares its slots with the other replicas, and the most complete " +
-      "one leads. If it had not stopped in order and no other in-sync replica answers, it waits this long, and " +
-      "then serves alone (an unclean election). 0: it does not wait. never: it waits until a replica answers, or for kv admin force-owner.",
+      "one leads. If it had not stopped in order and no other in-sync replica answers, it waits until they " +
+      "have been silent for this long, and then serves alone (an unclean election). 0: it does not wait. never: it waits until a replica answers, or for kv admin force-owner.",
   }, { default: 30_000, min: 0, max: HOUR_MS, unit: "ms" })),
   reads: choice({
     ...replication,

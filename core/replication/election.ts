@@ -1,6 +1,7 @@
 /** Decides whether an owner that has restarted may lead its slot. */
 
 import type { Clock } from "../platform/ports.ts";
+import { Silences, type Wait } from "../platform/silences.ts";
 import { isAheadOf, type NodeRef, type UncleanElection, withUncleanElection } from "../ring/ring.ts";
 import type { SlotView } from "../storage/engine.ts";
 import type { InSyncSet } from "./in_sync_set.ts";
@@ -19,6 +20,8 @@ interface Candidate extends Pick<Owner, "epoch" | "lineage" | "historyFrom" | "i
 interface Circumstances {
   readonly clock: Clock;
   readonly waitForCopiesMs: number | "never";
+  /** What the node knows of the others from before this election. Without it, the wait begins with the election. */
+  readonly silences?: Pick<Silences, "begin"> | undefined;
   /** Whether the node stopped cleanly, and its replica has not changed since. See `CleanStop`. */
   readonly isVouchedFor: boolean;
 }
@@ -40,27 +43,37 @@ export class Election {
    * That does not count as an unclean election.
    */
   readonly #needsNoWitness: boolean;
-  readonly #waitUntilMs: number;
+  /** The wait for in-sync followers. It includes the time for which they were silent before the election. */
+  readonly #wait: Wait;
+  /** The longest that the owner waits for a follower outside the in-sync set. */
+  readonly #outsidersUntilMs: number;
+  /** Until this time the owner waits for in-sync followers, however long they have been silent, so that it asks them too. */
+  readonly #askUntilMs: number;
   readonly #reachUntilMs: number;
 
   constructor(
     private readonly owner: Candidate,
     private readonly log: SlotView,
-    { clock, waitForCopiesMs, isVouchedFor }: Circumstances,
+    { clock, waitForCopiesMs, silences, isVouchedFor }: Circumstances,
   ) {
     this.#clock = clock;
     this.#needsNoWitness = isVouchedFor && waitForCopiesMs !== "never";
     const nowMs = clock.monotonicMs();
-    this.#waitUntilMs = waitForCopiesMs === "never" ? Infinity : nowMs + waitForCopiesMs;
+    const waitMs = waitForCopiesMs === "never" ? Infinity : waitForCopiesMs;
+    this.#wait = (silences ?? new Silences({ nowMs: () => clock.monotonicMs() })).begin(waitMs);
+    this.#outsidersUntilMs = nowMs + waitMs;
+    this.#askUntilMs = nowMs + Math.min(waitMs, REACH_MS);
     this.#reachUntilMs = nowMs + REACH_MS;
   }
 
   /**
-   * Whether the restarted owner still waits, up to `waitForCopiesMs`, for a usable in-sync follower to reply. Meanwhile
-   * it does not ask the master to remove any follower from the in-sync set.
+   * Whether the restarted owner still waits for a usable in-sync follower to reply, as it does until each has been
+   * silent for `waitForCopiesMs`. Meanwhile it does not ask the master to remove any follower from the in-sync set.
    */
   get waitsForCopies(): boolean {
-    return this.owner.isUnconfirmed && this.#lacksWitness && this.#clock.monotonicMs() < this.#waitUntilMs;
+    if (!this.owner.isUnconfirmed || !this.#lacksWitness) return false;
+    return this.#clock.monotonicMs() < this.#askUntilMs ||
+      this.owner.inSync.effective.some(({ isKnown, ref }) => !isKnown && !this.#wait.isOverFor(ref.id));
   }
 
   /**
@@ -143,7 +156,7 @@ export class Election {
     const nowMs = this.#clock.monotonicMs();
     const isAwaited = ({ counts, hasReported, refusals, leaseUntilMs }: Progress) =>
       !counts && !hasReported && refusals === 0 && nowMs < Math.max(this.#reachUntilMs, leaseUntilMs);
-    return nowMs < this.#waitUntilMs && this.owner.inSync.followers.some(isAwaited);
+    return nowMs < this.#outsidersUntilMs && this.owner.inSync.followers.some(isAwaited);
   }
 }
 

@@ -28,6 +28,7 @@ import type { RecentRecords } from "../storage/log/recent.ts";
 import { bareRecord, type EncodedRecord, RecordKind } from "../storage/log/record.ts";
 import { type History, historyOf, termStart } from "../storage/log/terms.ts";
 import { slotScaleOf } from "../platform/limits.ts";
+import type { Silences } from "../platform/silences.ts";
 
 /** At most this many operations wait for a slot to be served. */
 const DEFERRED_MAX = 128;
@@ -38,6 +39,7 @@ export interface OwnerParts extends AppenderParts, LeaseParts {
   readonly recent: RecentRecords;
   readonly minInSync: number;
   readonly waitForCopiesMs: number | "never";
+  readonly silences?: Pick<Silences, "begin">;
   readonly cleanStop?: Pick<CleanStop, "vouchesFor">;
   /** Returns the share of `maxmemory` that is in use and cannot be evicted. */
   readonly maxmemoryShare?: () => number;

@@ -61,7 +61,7 @@ export async function joinPeers(options: PeersOptions, started: Started): Promis
     failed: started.fail,
     retired: () => started.fail(new DrainedError(directory)),
   });
-  started.add(() => peer.stop());
+  started.add(() => peer.stop(started.gracefulStop));
   await peer.check();
   return { coordinator: peer.coordinator, peer, rotateSecret: (...args) => peer.rotateSecret(...args) };
 }

@@ -17,7 +17,7 @@ import { answerGreetings } from "../membership/survivor.ts";
 import { DataNode } from "../node/data_node.ts";
 import { joinAddress, splitAddress } from "../platform/address.ts";
 import type { Config } from "../platform/config.ts";
-import type { Address, Disk, World } from "../platform/ports.ts";
+import type { Address, Clock, Disk, World } from "../platform/ports.ts";
 import type { SetMaxmemoryRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type { Announcement, Launch } from "../../proto/gen/kv/v1/kv.ts";
 
@@ -95,6 +95,7 @@ export class Server<W extends World> {
   /** A promise that rejects if the server must end. A `DrainedError` means that the cluster no longer needs it. */
   readonly failed = this.#started.failed;
   #node: DataNode | undefined;
+  #clock: Clock | undefined;
 
   constructor(private readonly options: ServerOptions<W>) {}
 
@@ -110,6 +111,7 @@ export class Server<W extends World> {
 
   /** Stops all that has started, in reverse order. It may interrupt the start. */
   async stop(): Promise<void> {
+    if (this.#clock !== undefined) this.#started.gracefulStop.begin(this.#clock);
     await this.#started.stop();
     await this.options.port.close();
   }
@@ -121,6 +123,7 @@ export class Server<W extends World> {
     if (file !== undefined) await port.listen();
     else if (!isAlone || disk.exists(this.#nodeDirectory)) port.listenSoon();
     const world = { ...await this.options.worldOf("node"), isAlone };
+    this.#clock = world.clock;
     const node = await this.#startNode(world, file);
     const parts: ServerParts = {
       ...world,
@@ -172,9 +175,11 @@ export class Server<W extends World> {
       config,
       credentials,
       ...machine.master,
+      gracefulStop: started.gracefulStop,
       isBesideOwner: () => node.ownsAll,
       isBesideStraggler: () => node.isStraggler,
       renewSecret: (endId) => this.#renewSecret(world, coordination, endId),
+      silences: () => node.silences,
       policy: isAlone ? undefined : { hasVoters: peer !== undefined },
     });
     for (const part of [master, node]) {
@@ -207,6 +212,7 @@ export class Server<W extends World> {
       credentials,
       ...coordination,
       ...machine.node,
+      gracefulStop: this.#started.gracefulStop,
       directory: this.#nodeDirectory,
       role: "data",
       redisAddress: () => port.isOpen ? announcedAddress : undefined,

@@ -2,6 +2,7 @@
 
 import type { Master } from "../master/master.ts";
 import type { DataNode } from "../node/data_node.ts";
+import { GracefulStop } from "../platform/graceful_stop.ts";
 
 /** Everything that has started so far. It is stopped in reverse order. */
 export class Started {
@@ -10,6 +11,7 @@ export class Started {
   readonly failed = this.#failed.promise;
   readonly fail: (error: Error) => void = this.#failed.reject;
   readonly #stops: (() => Promise<void>)[] = [];
+  readonly gracefulStop = new GracefulStop();
   stopping = false;
 
   /** Registers how to stop a part. During shutdown, it is stopped at once. */

@@ -358,6 +358,10 @@ export class MachineDisk implements DiskTrouble {
     return this.#syncDelayMs + (this.slow ? this.random.exponential(3) : 0.15);
   }
 
+  get syncDelayMs(): number {
+    return this.#syncDelayMs;
+  }
+
   get delaysSyncs(): boolean {
     return this.#syncDelayMs > 0;
   }

@@ -7,6 +7,7 @@ import { systemClock, systemRandom } from "../../core/platform/system.ts";
 import { Ensemble } from "../../commands/zookeeper/ensemble.ts";
 import { assertFault, eventually, reached } from "./contract.ts";
 import { temporaryEnsemble } from "./ensemble.ts";
+import { Proxy } from "./proxy.ts";
 import { isAvailable, needs } from "../runner/tools.ts";
 
 const silent: Log = () => {};
@@ -156,6 +157,29 @@ Deno.test(
     await usable.close();
     await session.close();
     await ensemble.start(); // waits until all serve
+  },
+);
+
+Deno.test(
+  "ZooKeeper: sessions open and write, although every reply misses the timeout",
+  needs("zookeeper"),
+  async () => {
+    await using proxy = new Proxy([ensemble.server(1).address]);
+    proxy.delayMs = 700;
+    const coordinator = zookeeperCoordinator(options(1, { servers: [proxy.address], callTimeoutMs: 600 }));
+    await assertFault("connection-loss", () => coordinator.open());
+    const session = await coordinator.open();
+    const back = suspendedAndBack(session);
+    await assertFault("connection-loss", () => session.create("/late-1", "", "ephemeral"));
+    await back;
+    // The read waits behind the write.
+    const [path, read] = await Promise.all([
+      session.create("/late-2", "", "ephemeral"),
+      session.get("/late-2"),
+    ]);
+    assertEquals([path, read?.stat.ephemeralOwner], ["/late-2", session.id]);
+    proxy.delayMs = 0;
+    await session.close();
   },
 );
 

@@ -1,4 +1,5 @@
 import { joinAddress } from "../../core/platform/address.ts";
+import { systemClock } from "../../core/platform/system.ts";
 
 /**
  * A TCP proxy to one of several servers, that breaks connections on demand: the network between client and servers.
@@ -8,6 +9,8 @@ export class Proxy implements AsyncDisposable {
   readonly #links = new Set<Link>();
   readonly #serving: Promise<void>;
   #cut = false;
+  /** How long the servers' replies are held. */
+  delayMs = 0;
 
   constructor(readonly targets: readonly string[], hostname = "127.0.0.1") {
     this.#listener = Deno.listen({ hostname, port: 0 });
@@ -63,7 +66,7 @@ export class Proxy implements AsyncDisposable {
     } catch {
       return client.close();
     }
-    const link = new Link(client, server);
+    const link = new Link(client, server, () => this.delayMs);
     this.#links.add(link);
     if (this.#cut) link.close();
     await link.run();
@@ -75,7 +78,7 @@ class Link {
   deaf = false;
   #closed = false;
 
-  constructor(readonly client: Deno.TcpConn, readonly server: Deno.TcpConn) {}
+  constructor(readonly client: Deno.TcpConn, readonly server: Deno.TcpConn, readonly delayMs: () => number) {}
 
   async run(): Promise<void> {
     const up = this.#pump(this.client, this.server, () => false);
@@ -96,6 +99,7 @@ class Link {
       for (;;) {
         const count = await from.read(buffer);
         if (count === null) break;
+        if (from === this.server && this.delayMs() > 0) await systemClock.sleep(this.delayMs());
         for (let sent = 0; sent < count && !drop();) sent += await to.write(buffer.subarray(sent, count));
       }
     } catch {

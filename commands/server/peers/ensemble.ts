@@ -37,16 +37,27 @@ const PORT_WAIT_MS = 3000;
 const PORT_POLL_MS = 100;
 
 /**
- * ZooKeeper's timing properties. They detect the loss of ZooKeeper's leader after 600 ms, as fast as kv detects that of
+ * ZooKeeper's short time limits. They detect the loss of ZooKeeper's leader after 600 ms, as fast as kv detects that of
  * a slot's owner. A failover needs a leader, and both may have been on the dead machine.
  */
-const TIMING: Properties = {
+const SHORT_LIMITS: Properties = {
   tickTime: 200,
   syncLimit: 3,
   initLimit: 50,
   maxSessionTimeout: 60_000,
   // A machine that can only send may win an election. By default the others would try to reach it for `initLimit`.
   connectToLearnerMasterLimit: 4,
+};
+
+/**
+ * ZooKeeper's long time limits: 5 s to acknowledge or to connect, and 30 s to join a leader. The tick stays, so servers
+ * with different limits work together, and sessions keep their timeouts.
+ */
+const LONG_LIMITS: Properties = {
+  ...SHORT_LIMITS,
+  syncLimit: 25,
+  initLimit: 150,
+  connectToLearnerMasterLimit: 25,
 };
 
 /**
@@ -176,6 +187,12 @@ export class JavaZooKeeper implements LocalZooKeeper {
     this.#process = this.#run(this.#directory, setup);
   }
 
+  /** Probes the election port, which is the last that ZooKeeper opens. */
+  async isListening(): Promise<boolean> {
+    const { host, port } = this.#electionPort;
+    return await probePort(host, port, this.world.clock) === "open";
+  }
+
   async trial(): Promise<string | undefined> {
     const directory = `${this.#directory}.trial`;
     try {
@@ -190,20 +207,22 @@ export class JavaZooKeeper implements LocalZooKeeper {
     }
   }
 
-  /**
-   * Runs a trial ZooKeeper until its election port is open, which is the last that it opens. It never serves, since it
-   * has no data and nobody has its certificate.
-   */
+  /** Runs a trial ZooKeeper until it listens. It never serves, since it has no data and nobody has its certificate. */
   async #runUntilListening(directory: string): Promise<void> {
     const { peers, world: { clock }, prepared: { own } } = this;
     await awaitFreePorts(peers.listenHost, own.ports, clock);
     const voter = { id: 1, address: addressBeside(peers.self, "node") };
     const list = { voters: [voter], version: 0 };
-    const setup = { id: voter.id, list, certificate: this.newCertificate(), isFounder: false };
+    const setup = {
+      id: voter.id,
+      list,
+      certificate: this.newCertificate(),
+      isFounder: false,
+      isPatient: false,
+    };
     const process = this.#trialProcess = this.#run(directory, setup);
-    const { host, port } = this.#electionPort;
     const untilMs = clock.monotonicMs() + TRIAL_MS_MAX;
-    while (await probePort(host, port, clock) !== "open") {
+    while (!await this.isListening()) {
       if (!process.isRunning) throw new Error(process.lastLines.join(" ") || "Java ends without a message");
       if (clock.monotonicMs() >= untilMs) {
         throw new Error(`it has not started within ${TRIAL_MS_MAX / 1000} s`);
@@ -212,7 +231,7 @@ export class JavaZooKeeper implements LocalZooKeeper {
     }
   }
 
-  #run(directory: string, { id, list, certificate, isFounder }: Setup): JavaProcess {
+  #run(directory: string, { id, list, certificate, isFounder, isPatient }: Setup): JavaProcess {
     const { plan, world: { log }, prepared: { command, own, login, listensEverywhere } } = this;
     const certificates = login.isPlain ? undefined : this.world.certificates;
     const isSaved = list.version > 0;
@@ -224,7 +243,7 @@ export class JavaZooKeeper implements LocalZooKeeper {
       quorum: certificate,
     };
     const path = writeConfiguration(local, isSaved ? [] : list.voters.map(ensembleMemberOf), {
-      ...TIMING,
+      ...isPatient ? LONG_LIMITS : SHORT_LIMITS,
       ...superuser(certificates?.subject, login.current),
       ...this.world.certificates && KNOWS_CERTIFICATES,
       ...certificate && RECONFIGURABLE,

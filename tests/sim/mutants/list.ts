@@ -35,6 +35,7 @@ import { MEMORY_MUTANTS } from "./memory.ts";
 import type { Mutant } from "./mutant.ts";
 import { ROW_MUTANTS } from "./rows.ts";
 import { PARTITION_MUTANTS } from "./partitions.ts";
+import { PATIENCE_MUTANTS } from "./patience.ts";
 import { PRECEDENCE_MUTANTS } from "./precedence.ts";
 import { PARAMETER_MUTANTS } from "./parameters.ts";
 import { PEEK_MUTANTS } from "./peeks.ts";
@@ -139,5 +140,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...REDIS_ORDER_MUTANTS,
   ...CLUSTER_MUTANTS,
   ...PARTITION_MUTANTS,
+  ...PATIENCE_MUTANTS,
   ...PRECEDENCE_MUTANTS,
 ];

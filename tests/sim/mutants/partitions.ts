@@ -25,7 +25,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     [
       "the status goes by the ring of the first address",
       "client/servers.ts",
-      "await this.source.ask(newest.address);",
+      "await this.source.ask(newest.address, status.ring === undefined ? this.timeoutMs : undefined);",
       "",
       "a server that is cut off makes it report served keys as unavailable",
     ],

@@ -12,6 +12,8 @@ import type { SimProcess } from "../world/scheduler.ts";
 
 const TICK_MS = 100;
 const SESSION_TIMEOUT_MS = 3000;
+/** How late a server may acknowledge, with the short and the long time limits. */
+const LIMIT_MS = { short: 600, long: 5000 };
 /** A zxid has the epoch in its upper half. */
 const EPOCH_UNIT = 2 ** 32;
 
@@ -28,6 +30,8 @@ export interface Server {
   readonly address: string;
   readonly process: SimProcess;
   readonly setup: Setup;
+  /** How long its fsyncs take now. */
+  readonly syncMs: () => number;
   /** The list that it goes by. It may have heard of a newer one than it was started with. */
   list: VoterList;
   stored: Stored | undefined;
@@ -222,7 +226,16 @@ export class Elections {
     const isUp = (server: Server) =>
       this.servers.has(server) && server.process.alive && !server.process.paused;
     return isUp(a) && isUp(b) && a.setup.certificate?.certificate === b.setup.certificate?.certificate &&
-      !network.isCut(a.process, b.process) && !network.isCut(b.process, a.process);
+      !network.isCut(a.process, b.process) && !network.isCut(b.process, a.process) && this.#meetLimits(a, b);
+  }
+
+  /** A round trip must fit the limits of both servers, and an fsync on top of it those of the other one. */
+  #meetLimits(a: Server, b: Server): boolean {
+    if (a === b) return true;
+    const { network } = this.around;
+    const roundTripMs = network.slowMs(a.process, b.process) + network.slowMs(b.process, a.process);
+    const limitOf = ({ setup }: Server) => setup.isPatient ? LIMIT_MS.long : LIMIT_MS.short;
+    return roundTripMs + a.syncMs() < limitOf(b) && roundTripMs + b.syncMs() < limitOf(a);
   }
 }
 

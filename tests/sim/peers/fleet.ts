@@ -108,6 +108,7 @@ export class Fleet {
             world,
             machine.process!,
             nodeAddress(host.address),
+            () => machine.disk!.syncDelayMs,
           );
           return new SimServer(
             world,

@@ -39,6 +39,9 @@ export class SimZooKeeper implements LocalZooKeeper {
   javaStartMs: number | undefined;
   /** Undefined until Java has started. */
   server: Server | undefined;
+  /** How often the server has been started, without trials. */
+  starts = 0;
+  trials = 0;
   #stored: Stored | undefined;
   #damage: string | undefined;
   #cancelStart: Cancel = () => {};
@@ -48,6 +51,7 @@ export class SimZooKeeper implements LocalZooKeeper {
     readonly world: World,
     readonly process: SimProcess,
     private readonly address: string,
+    private readonly syncMs: () => number,
   ) {
     const content = readWhole(world.disk, PATH);
     const saved = content && JSON.parse(new TextDecoder().decode(content));
@@ -69,6 +73,7 @@ export class SimZooKeeper implements LocalZooKeeper {
   }
 
   async trial(): Promise<string | undefined> {
+    this.trials++;
     await this.world.clock.sleep(this.#startMs());
     return this.brokenJava;
   }
@@ -83,6 +88,7 @@ export class SimZooKeeper implements LocalZooKeeper {
       address: this.address,
       process: this.process,
       setup,
+      syncMs: this.syncMs,
       list: setup.list,
       stored: this.#stored,
       quorum: undefined,
@@ -97,12 +103,17 @@ export class SimZooKeeper implements LocalZooKeeper {
       },
     };
     this.isRunning = true;
+    this.starts++;
     this.#cancelStart = clock.after(this.#startMs(), () => {
       this.isRunning = this.brokenJava === undefined && !this.isDataCorrupt;
       if (!this.isRunning) return;
       this.server = server;
       this.elections.servers.add(server);
     });
+  }
+
+  isListening(): Promise<boolean> {
+    return Promise.resolve(this.server !== undefined);
   }
 
   stop(): Promise<void> {

@@ -125,8 +125,12 @@ export class SimNetwork<L> {
 
   /** The latency of one message between the two. */
   delayMs(from: SimProcess, to: SimProcess): number {
-    const slowMs = this.#slow.size === 0 ? 0 : this.#slow.get(`${from.name}>${to.name}`) ?? 0;
-    return this.latencyMs() + slowMs;
+    return this.latencyMs() + this.slowMs(from, to);
+  }
+
+  /** What {@link slow} adds to each message. */
+  slowMs(from: SimProcess, to: SimProcess): number {
+    return this.#slow.size === 0 ? 0 : this.#slow.get(`${from.name}>${to.name}`) ?? 0;
   }
 
   /** How long a stream between the two is busy with a message of this size. */

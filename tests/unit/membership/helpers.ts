@@ -2,7 +2,9 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { MemberFiles } from "../../../core/membership/member_files.ts";
+import { primaryOf } from "../../../core/ring/primary.ts";
 import type { Fleet, Host } from "../../sim/peers/fleet.ts";
+import { nodeAddress } from "../../sim/peers/server.ts";
 import { SERVER_DIRECTORY } from "../../sim/peers/zookeeper.ts";
 
 export function start(...hosts: Host[]): void {
@@ -14,6 +16,20 @@ export function moveTo(host: Host, address: string, others: readonly Host[]): vo
   host.machine.kill("process");
   host.address = address;
   host.peers = [address, ...others.map((other) => other.address)];
+}
+
+/** The hosts, beginning with that of the primary. */
+export async function primaryFirst(fleet: Fleet, hosts: readonly Host[]): Promise<Host[]> {
+  const { address } = primaryOf(await fleet.withClient(hosts, (client) => client.ring()))!;
+  const isPrimary = (host: Host) => nodeAddress(host.address) === address;
+  return [...hosts.filter(isPrimary), ...hosts.filter((host) => !isPrimary(host))];
+}
+
+/** Delays the messages of all other machines to this one. */
+export function delayTo(fleet: Fleet, to: Host, delayMs: number): void {
+  for (const from of fleet.hosts) {
+    if (from !== to) fleet.around.network.slow(from.machine.name, to.machine.name, delayMs);
+  }
 }
 
 export function generationOf({ machine }: Host) {

@@ -2,6 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { PeerWatch } from "../../../core/node/peer_watch.ts";
+import { Silences } from "../../../core/platform/silences.ts";
 import { cluster } from "../../../core/rpc/server_messages.ts";
 import { settled, TestClock } from "../fixtures/clock.ts";
 
@@ -34,6 +35,7 @@ async function isReported(silentMs: number, probeMs: number): Promise<boolean> {
     self: refOf("self"),
     ownership: { ring: { nodes, standbys: [], slots: [] }, owners: new Map() },
     time: { nowMs: () => clock.monotonicMs(), pausedMs: 0 },
+    silences: new Silences({ nowMs: () => clock.monotonicMs() }),
   } as never, () => {});
   while (clock.monotonicMs() < CALM_MS + silentMs) {
     clock.advance(STEP_MS);

@@ -579,7 +579,11 @@ export interface PingReply {
   active: boolean;
   ringVersion: number;
   /** Only for data nodes and standbys. */
-  node: NodeRef | undefined;
+  node:
+    | NodeRef
+    | undefined;
+  /** The server is about to stop, so it takes nothing over from another one. */
+  isStopping?: boolean | undefined;
 }
 
 export interface IdentifyRequest {
@@ -3887,7 +3891,7 @@ export const PingRequest = {
 };
 
 function createBasePingReply(): PingReply {
-  return { role: "", active: false, ringVersion: 0, node: undefined };
+  return { role: "", active: false, ringVersion: 0, node: undefined, isStopping: undefined };
 }
 
 export const PingReply = {
@@ -3903,6 +3907,9 @@ export const PingReply = {
     }
     if (message.node !== undefined) {
       NodeRef.encode(message.node, writer.uint32(34).fork()).ldelim();
+    }
+    if (message.isStopping !== undefined) {
+      writer.uint32(40).bool(message.isStopping);
     }
     return writer;
   },
@@ -3941,6 +3948,13 @@ export const PingReply = {
           }
 
           message.node = NodeRef.decode(reader, reader.uint32(), message.node);
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.isStopping = reader.bool();
           continue;
       }
       reader.skip(tag);

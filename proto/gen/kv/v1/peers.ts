@@ -26,6 +26,8 @@ export enum Origin {
 export interface HelloRequest {
   /** The caller, which the callee then greets too. Empty if the caller does not listen yet. */
   address: string;
+  /** The greeting must say `serves` only if a write has just succeeded. Release 0.8 ignores this. */
+  wantsProof?: boolean | undefined;
 }
 
 export interface Greeting {
@@ -86,7 +88,15 @@ export interface Greeting {
     | boolean
     | undefined;
   /** The stage of TLS in its newest ring. A new machine learns from it that the transition is over, before it has a ring. */
-  tlsStage?: string | undefined;
+  tlsStage?:
+    | string
+    | undefined;
+  /** Its ZooKeeper has the long time limits. Release 0.8 sends neither this nor the next field. */
+  isPatient?:
+    | boolean
+    | undefined;
+  /** Its ZooKeeper has been started, and does not listen for votes yet. */
+  isZooKeeperStarting?: boolean | undefined;
 }
 
 /** One life of the ZooKeeper ensemble, from its founding on. */
@@ -148,13 +158,16 @@ export interface Holdings {
 }
 
 function createBaseHelloRequest(): HelloRequest {
-  return { address: "" };
+  return { address: "", wantsProof: undefined };
 }
 
 export const HelloRequest = {
   encode(message: HelloRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
     if (message.address !== "") {
       writer.uint32(10).string(message.address);
+    }
+    if (message.wantsProof !== undefined) {
+      writer.uint32(16).bool(message.wantsProof);
     }
     return writer;
   },
@@ -172,6 +185,13 @@ export const HelloRequest = {
           }
 
           message.address = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.wantsProof = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -209,6 +229,8 @@ function createBaseGreeting(): Greeting {
     isUntried: undefined,
     hasShards: undefined,
     tlsStage: undefined,
+    isPatient: undefined,
+    isZooKeeperStarting: undefined,
   };
 }
 
@@ -291,6 +313,12 @@ export const Greeting = {
     }
     if (message.tlsStage !== undefined) {
       writer.uint32(978).string(message.tlsStage);
+    }
+    if (message.isPatient !== undefined) {
+      writer.uint32(400).bool(message.isPatient);
+    }
+    if (message.isZooKeeperStarting !== undefined) {
+      writer.uint32(408).bool(message.isZooKeeperStarting);
     }
     return writer;
   },
@@ -488,6 +516,20 @@ export const Greeting = {
           }
 
           message.tlsStage = reader.string();
+          continue;
+        case 50:
+          if (tag !== 400) {
+            break;
+          }
+
+          message.isPatient = reader.bool();
+          continue;
+        case 51:
+          if (tag !== 408) {
+            break;
+          }
+
+          message.isZooKeeperStarting = reader.bool();
           continue;
       }
       reader.skip(tag);

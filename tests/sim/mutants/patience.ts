@@ -1,0 +1,140 @@
+/** Bugs in ZooKeeper's time limits, in the waits for a missing machine, and in a graceful stop. */
+
+import { type Mutant, mutantsOf, type Row } from "./mutant.ts";
+
+function foundBy(test: string, filter: string, ...rows: Row[]): Mutant[] {
+  return mutantsOf("core", { test: `tests/unit/${test}_test.ts`, filter }, rows);
+}
+
+const LIMITS: readonly Mutant[] = [
+  ...foundBy("membership/patience", "a failover works beside", [
+    "ZooKeeper keeps its short limits",
+    "membership/local_server.ts",
+    "this.#patience.advance(round);",
+    "",
+    "beside a slow machine, no leader is elected",
+  ], [
+    "a slow voter stays out until it is needed",
+    "membership/patience.ts",
+    "this.#sinceLossMs >= FAILOVER_MS && leavesOutReserve(round)",
+    "false",
+    "the failover waits for a restart of ZooKeeper",
+  ]),
+  ...foundBy("membership/patience", "too late for its greetings", [
+    "a very late machine counts as dead",
+    "membership/patience.ts",
+    "[...survey.others, ...late]",
+    "survey.others",
+    "nobody becomes patient",
+  ]),
+  ...foundBy("membership/patience", "Java takes to start", [
+    "a slow start of Java counts against the short limits",
+    "membership/patience.ts",
+    "if (!couldServe) return false;",
+    "",
+    "a busy machine restarts its ZooKeeper in vain",
+  ]),
+  ...foundBy("membership/patience", "the short limits return", [
+    "ZooKeeper keeps its long limits",
+    "membership/patience.ts",
+    "this.#wellMs += stepMs;",
+    "this.#wellMs = 0;",
+    "each later hang of a leader takes seconds to notice",
+  ]),
+  ...foundBy("membership/patience", "is no failed start", [
+    "a restart for other limits counts as a failed start",
+    "membership/local_server.ts",
+    "this.#starts = Math.max(0, this.#starts - 1);",
+    "",
+    "a trial delays the failover, and sound data counts as corrupt",
+  ]),
+  ...foundBy("membership/patience", "cannot follow keeps", [
+    "a slow voter gives up ZooKeeper's data",
+    "membership/local_server.ts",
+    "isLeftOut && !dependsOnSlowVoter(round)",
+    "isLeftOut",
+    "it cannot vote when the next machine fails",
+  ]),
+];
+
+const WAITS: readonly Mutant[] = [
+  ...foundBy("membership/waits", "as long as the longest", [
+    "the wait for replicas ignores the earlier silence",
+    "platform/silences.ts",
+    "Math.max(this.silentMs(nodeId), this.time.nowMs() - sinceMs)",
+    "this.time.nowMs() - sinceMs",
+    "the waits add up",
+  ]),
+  ...foundBy("membership/waits", "does not wait again", [
+    "a new master ignores the earlier silence",
+    "master/node_watch.ts",
+    "this.#hasWaitedBefore(seen.ref) ? nowMs : this.#gatheredMs",
+    "this.#gatheredMs",
+    "the waits add up",
+  ]),
+  ...foundBy("membership/waits", "restarts the wait", [
+    "an answer does not restart the wait for replicas",
+    "platform/silences.ts",
+    "Math.max(startMs, this.#contacts.get(nodeId)?.heardMs ?? startMs)",
+    "startMs",
+    "an unclean election comes soon after the complete replica has answered",
+  ]),
+  ...foundBy("membership/waits", "and asks nobody", [
+    "a pause counts as silence of the others",
+    "node/slots.ts",
+    "nowMs: () => this.replica.watch.time.nowMs()",
+    "nowMs: () => this.#clock.monotonicMs()",
+    "a machine that wakes up starts an unclean election at once",
+  ]),
+];
+
+const STOPS: readonly Mutant[] = [
+  ...foundBy("membership/stop", "slots move before", [
+    "a stop gives the slots two seconds, whatever their progress",
+    "platform/graceful_stop.ts",
+    'stuckPolls = state === "stuck" ? stuckPolls + 1 : 0;',
+    "stuckPolls++;",
+    "a busy machine leaves with its slots",
+  ]),
+  ...foundBy("membership/stop", "when a machine has ended", [
+    "a stop does not wait for ZooKeeper's next leader",
+    "membership/peer.ts",
+    "await awaitOtherLeader(world, survey, stop)",
+    "true",
+    "the next machine of a rolling restart stops without a master",
+  ]),
+  ...foundBy("membership/stop", "late successor", [
+    "a stop does not wait for the next master",
+    "master/master.ts",
+    "if (isGraceful && wasActive) await this.#awaitSuccessor();",
+    "",
+    "ZooKeeper's leader leaves in the middle of the master's change",
+  ]),
+  ...foundBy("membership/stop", "neither deposes", [
+    "a stopping master deposes a busy one",
+    "master/master.ts",
+    "if (this.#isStopping && !this.#holderWatch.isHolderGone) return;",
+    "",
+    "the hand-over loses its master",
+  ]),
+  ...foundBy("membership/stop", "nobody waits long", [
+    "a stop waits for machines that stop too",
+    "cluster/successors.ts",
+    "? !reply.isStopping :",
+    "? true :",
+    "the stop of a whole cluster takes the full limit",
+  ]),
+];
+
+export const PATIENCE_MUTANTS: readonly Mutant[] = [
+  ...LIMITS,
+  ...WAITS,
+  ...STOPS,
+  ...foundBy("health/no_ring", "no reason to upgrade", [
+    "any failure to get the ring counts as an old version",
+    "health/servers.ts",
+    "servers.find(isUnreadable)",
+    "servers[0]",
+    "the status advises an upgrade to servers of its own version",
+  ]),
+];
