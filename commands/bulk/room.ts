@@ -10,8 +10,8 @@ import { fitMaxmemory, usedBytesOf } from "../../core/router/maxmemory.ts";
 export interface Load {
   /** True if the load brings all data of a Redis or of a backup, which fitted the memory limit there. */
   readonly isWhole: boolean;
-  /** The memory that the keys took in Redis, if that is known. */
-  readonly redisBytes?: number | undefined;
+  /** Returns the memory that the keys took in Redis, if that is known. It is called once they are written. */
+  readonly redisBytes?: () => number | undefined;
   /** See `Source.masterLimits`. */
   readonly masterLimits?: readonly number[] | undefined;
 }
@@ -42,7 +42,7 @@ export async function withRoom(
     const ring = await client.ring();
     const isSetAnew = ring.version > liftedAt && ring.maxmemory?.bytes !== 0;
     if (isSetAnew) return;
-    const said = await fitMaxmemory({ client, clock: systemClock }, setting, redisBytes);
+    const said = await fitMaxmemory({ client, clock: systemClock }, setting, redisBytes?.());
     return io.err(said === undefined ? "maxmemory holds again" : `warning: ${said}`);
   }
   const evictedBefore = await evictedKeys(client);

@@ -76,7 +76,7 @@ export async function loadSource(
   try {
     await withRoom(options, client, {
       isWhole,
-      redisBytes: source.redisBytes?.(),
+      redisBytes: () => source.redisBytes?.(),
       masterLimits: source.masterLimits,
     }, write);
   } catch (error) {
@@ -90,20 +90,26 @@ export async function loadSource(
  * not to be skipped.
  */
 async function inspect(
-  { io, skips, skipAdvice }: LoadOptions,
+  options: LoadOptions,
   source: Source,
   { admission }: Target,
   rejected: KeyList,
 ): Promise<number> {
-  using bar = new Bar(io, 0);
+  using bar = new Bar(options.io, 0);
   const total = await admission.inspect(
     source.inspect(),
     rejected,
     (_, keys) => bar.show(keys, keys, " checked"),
   );
   bar.end();
+  checkRejected(options, rejected, total);
+  return total;
+}
+
+/** Names the keys that the cluster cannot store, and throws unless they are to be skipped. */
+export function checkRejected({ skips, skipAdvice }: LoadOptions, rejected: KeyList, total: number): void {
   rejected.print();
-  if (rejected.count === 0 || skips) return total;
+  if (rejected.count === 0 || skips) return;
   throw new UsageError(
     `this cluster cannot store ${rejected.count} of ${total} keys. Nothing was put; ${skipAdvice} leaves them out`,
   );

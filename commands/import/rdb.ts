@@ -26,9 +26,10 @@ export function openRdb(path: string, options: Warnings): Source | undefined {
     return void opened.close();
   }
   const startMs = systemClock.wallMs();
+  let latest: RdbReader | undefined;
   let finished: RdbReader | undefined;
   async function* read(): AsyncGenerator<SourceKey[]> {
-    const reader = new RdbReader(file, options);
+    const reader = latest = new RdbReader(file, options);
     let expired = 0;
     const pacer = new Pacer(systemClock, STEP_MS);
     for (const keys of inBatches(reader.keys(), sizeOf)) {
@@ -46,6 +47,7 @@ export function openRdb(path: string, options: Warnings): Source | undefined {
   return {
     inspect: read,
     read,
+    share: () => (latest?.position ?? 0) / file.size,
     libraries: () => finished?.libraries ?? [],
     indexes: () => finished?.indexes ?? [],
     redisBytes: () => finished?.redisBytes,

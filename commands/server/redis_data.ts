@@ -110,8 +110,11 @@ export async function loadRedisData(
   io.err(`loading ${path}`);
   progress.totalBytes = bytesAt(whole);
   try {
-    await asLoader(parts, parts.node.ring?.loading?.loader, async (client) => {
-      await loadFile(plan, client, path, isLog, (share) => progress.share = share);
+    const { node } = parts;
+    const former = node.ring?.loading?.loader;
+    await asLoader(parts, former, async (client, id) => {
+      const loader = { client, node, id, isResumed: former !== "" };
+      await loadFile(plan, loader, path, isLog, (share) => progress.share = share);
       noteKnown(directory, whole);
     });
   } catch (cause) {

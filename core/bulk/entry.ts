@@ -69,16 +69,22 @@ export function heapBytesOfItems(items: readonly Item[]): number {
 }
 
 export function sizesOf({ key, value, part }: Entry): Sizes {
-  if (part === undefined) return { keyBytes: key.length, valueBytes: value.length };
-  if (part.stringBytes !== undefined) return { keyBytes: key.length, valueBytes: part.stringBytes };
+  return part === undefined
+    ? { keyBytes: key.length, valueBytes: value.length }
+    : sizesOfPart(key.length, part);
+}
+
+export function sizesOfPart(keyBytes: number, part: Part): Sizes {
+  if (part.stringBytes !== undefined) return { keyBytes, valueBytes: part.stringBytes };
+  const isStream = part.type === "stream";
   return {
-    keyBytes: key.length,
+    keyBytes,
     valueBytes: largestElement(part),
     isCollection: true,
-    nameBytes: longestName(part),
+    nameBytes: isStream ? longestName(part) : 0,
     hasFieldTtls: part.items.some(({ expiresMs }) => expiresMs !== undefined),
     isOfModule: isModuleTypeName(part.type),
-    hasStreamExtensions: part.items.some(isStreamExtension),
+    hasStreamExtensions: isStream && part.items.some(isStreamExtension),
   };
 }
 

@@ -4,7 +4,7 @@
  * take.
  */
 
-import { type Entry, NO_VALUE, sizesOf, SkippedKeyFilter } from "./entry.ts";
+import { type Entry, sizesOfPart, SkippedKeyFilter } from "./entry.ts";
 import { type KeyList, keyName } from "./key_list.ts";
 import { type Limits, limitViolation } from "./limits.ts";
 import type { Scope } from "./listing.ts";
@@ -65,8 +65,11 @@ export class Admission {
     if (capacity.lacksWideTags && part?.items.some(({ words }) => words.length > ITEM_WORDS_MAX)) {
       return `an entry has over ${ITEM_WORDS_MAX / 2} fields: upgrade all servers first`;
     }
-    const sizes = part === undefined ? { valueBytes } : sizesOf({ key, value: NO_VALUE, part });
-    return limitViolation(capacity, { ...sizes, keyBytes: prefix.length + key.length });
+    const keyBytes = prefix.length + key.length;
+    return limitViolation(
+      capacity,
+      part === undefined ? { keyBytes, valueBytes } : sizesOfPart(keyBytes, part),
+    );
   }
 
   /**
@@ -96,6 +99,25 @@ export class Admission {
     }
   }
 
+  /** Like {@link admit}, but adds the other keys to `rejected`, and also yields the number of all keys so far. */
+  async *check<K extends SourceKey>(
+    groups: Groups<K>,
+    rejected: KeyList,
+  ): AsyncGenerator<{ readonly admitted: readonly K[]; readonly total: number }> {
+    let total = 0;
+    const count = ({ part }: K) => {
+      if (part?.isFirst ?? true) total++;
+    };
+    const reject = (key: K, obstacle: string) => {
+      count(key);
+      rejected.add(placeOf(key), obstacle);
+    };
+    for await (const admitted of this.admit(groups, reject)) {
+      admitted.forEach(count);
+      yield { admitted, total };
+    }
+  }
+
   /**
    * Checks all keys before anything is written. It adds those that cannot be stored to `rejected`, and resolves with
    * the number of all keys.
@@ -107,18 +129,11 @@ export class Admission {
     rejected: KeyList,
     pulse: (admitted: readonly K[], total: number) => Promise<void> | void = () => {},
   ): Promise<number> {
-    let total = 0;
-    const count = ({ part }: K) => {
-      if (part?.isFirst ?? true) total++;
-    };
-    const reject = (key: K, obstacle: string) => {
-      count(key);
-      rejected.add(placeOf(key), obstacle);
-    };
-    for await (const admitted of this.admit(groups, reject)) {
-      admitted.forEach(count);
+    let keys = 0;
+    for await (const { admitted, total } of this.check(groups, rejected)) {
+      keys = total;
       await pulse(admitted, total);
     }
-    return total;
+    return keys;
   }
 }

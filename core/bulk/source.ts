@@ -8,6 +8,8 @@ export interface Source extends Disposable {
   inspect(): AsyncIterable<readonly SourceKey[]>;
   /** Yields every key, in groups of bounded size. A key has its value if `fits` holds for it. */
   read(fits: (key: SourceKey) => boolean): AsyncIterable<readonly SourceKey[]>;
+  /** Returns the share of the source that the present pass has read, from 0 to 1, if the source knows it. */
+  share?(): number;
   /** Returns the code of the source's function libraries, once the keys have been inspected. */
   libraries?(): readonly string[];
   /** Returns the source's search indexes, once the keys have been inspected. */

@@ -10,7 +10,7 @@ import { Databases } from "./databases.ts";
 import { bindDump } from "./dump.ts";
 import { Executor } from "./native/executor.ts";
 import { Expiry } from "./expiry.ts";
-import { bindFill } from "./fill.ts";
+import { bindFill, Filler } from "./fill.ts";
 import { SlotHandOver, SLOTS_MS_MIN, slotsThatNeed } from "./hand_over.ts";
 import { Holds } from "./holds.ts";
 import { Lists } from "./listing.ts";
@@ -185,6 +185,13 @@ export class DataNode {
   /** The search indexes, for checkers. They are available only after {@link start}. */
   get indexes(): Indexes {
     return this.#slots.indexes;
+  }
+
+  /** Returns the way by which the loader of a lone server, in this process, stores rows that it has built. */
+  fillerFor(loader: string, timeoutMs: number): Filler {
+    const { config, world: { clock } } = this.options;
+    const { engine, ownership } = this.#slots;
+    return new Filler({ engine, ownership, config, clock }, loader, timeoutMs);
   }
 
   /** The newest ring that the node has. */

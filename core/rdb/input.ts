@@ -8,11 +8,15 @@ import { LzfReader } from "./lzf.ts";
 /** Returns `length` bytes from `position` on. They must not change afterwards. */
 export type ReadAt = (position: number, length: number) => Uint8Array;
 
+const NO_BYTES: Uint8Array = new Uint8Array();
 const WINDOW_BYTES = 1 << 18;
 /** A string up to this length is read at once even if it is needed only later, which saves a read of the file. */
 const SHORT_STRING_BYTES = 4 << 10;
 /** The longest string, which is Redis' own limit. */
 const STRING_BYTES_MAX = 512 << 20;
+
+/** The bytes of one number. A view of the input for each would cost more than the copy. */
+const scratch = new DataView(new ArrayBuffer(8));
 
 /** A string of the input that has been skipped, and can be read later. */
 export interface PassedString {
@@ -25,13 +29,16 @@ export interface PassedString {
 export class Input {
   /** The offset of the next byte to read. A caller may set it to seek. */
   position = 0;
-  #window: Uint8Array = new Uint8Array();
+  /** The bytes from `#windowAt` on. They never reach beyond `size`. */
+  #window = NO_BYTES;
   #windowAt = 0;
 
   constructor(private readonly readAt: ReadAt, readonly size: number) {}
 
   static of(bytes: Uint8Array): Input {
-    return new Input((position, length) => bytes.subarray(position, position + length), bytes.length);
+    const input = new Input((position, length) => bytes.subarray(position, position + length), bytes.length);
+    input.#window = bytes;
+    return input;
   }
 
   get left(): number {
@@ -59,16 +66,28 @@ export class Input {
     return new DataView(buffer, byteOffset, count);
   }
 
+  /** Reads a little-endian float of 64 bits. */
+  double(): number {
+    return this.#eightBytes().getFloat64(0, true);
+  }
+
+  #eightBytes(): DataView {
+    const at = this.#advance(8);
+    for (let i = 0; i < 8; i++) scratch.setUint8(i, this.#window[at + i]!);
+    return scratch;
+  }
+
   /** Reads a little-endian unsigned integer. Beyond 2^53 it is rounded. */
   unsigned(bytes: number): number {
     let value = 0;
-    for (let i = 0; i < bytes; i++) value += this.byte() * 256 ** i;
+    const at = this.#advance(bytes);
+    for (let i = bytes - 1; i >= 0; i--) value = 256 * value + this.#window[at + i]!;
     return value;
   }
 
   /** A little-endian signed integer, in decimal. */
   signed(bytes: number): string {
-    if (bytes === 8) return `${this.view(8).getBigInt64(0, true)}`;
+    if (bytes === 8) return `${this.#eightBytes().getBigInt64(0, true)}`;
     const unused = 32 - 8 * bytes;
     return `${this.unsigned(bytes) << unused >> unused}`;
   }
@@ -90,10 +109,17 @@ export class Input {
   /** A string in any encoding. */
   string(bytesMax: number = STRING_BYTES_MAX): Uint8Array {
     const first = this.byte();
-    if (first >= Prefix.Int8 && first <= Prefix.Int32) {
-      return bytesFromBinary(this.signed(1 << first - Prefix.Int8));
-    }
-    if (first !== Prefix.Compressed) return this.bytes(within(this.length(first), bytesMax));
+    if (isInteger(first)) return bytesFromBinary(this.#integer(first));
+    return first === Prefix.Compressed
+      ? this.#expanded(bytesMax)
+      : this.bytes(within(this.length(first), bytesMax));
+  }
+
+  #integer(first: number): string {
+    return this.signed(1 << first - Prefix.Int8);
+  }
+
+  #expanded(bytesMax: number): Uint8Array {
     const stored = this.length();
     const plain = within(this.length(), bytesMax);
     this.#require(within(stored, STRING_BYTES_MAX));
@@ -104,8 +130,7 @@ export class Input {
   hasStringOver(bytes: number): boolean {
     const start = this.position;
     const first = this.byte();
-    const isInteger = first >= Prefix.Int8 && first <= Prefix.Int32;
-    const isOver = !isInteger && this.#sizesOfString(first).length > bytes;
+    const isOver = !isInteger(first) && this.#sizesOfString(first).length > bytes;
     this.position = start;
     return isOver;
   }
@@ -132,7 +157,11 @@ export class Input {
 
   /** Reads a string in any encoding, as a binary string. */
   word(): string {
-    return readBinary(this.string(TEXT_BYTES_MAX));
+    const first = this.byte();
+    if (isInteger(first)) return this.#integer(first);
+    return first === Prefix.Compressed
+      ? readBinary(this.#expanded(TEXT_BYTES_MAX))
+      : this.text(this.length(first));
   }
 
   /** Reads the length of a string that is no integer, and the bytes that it takes in the input. */
@@ -148,15 +177,24 @@ export class Input {
 
   /** Consumes `count` bytes, and returns their offset in the window. It may replace the window first. */
   #advance(count: number): number {
-    const { position, left } = this;
-    this.#require(count);
-    if (position < this.#windowAt || position + count > this.#windowAt + this.#window.length) {
-      this.#window = this.readAt(position, Math.min(left, Math.max(count, WINDOW_BYTES)));
-      this.#windowAt = position;
-    }
+    const at = this.position - this.#windowAt;
+    if (at < 0 || at + count > this.#window.length) return this.#advanceWindow(count);
     this.position += count;
-    return position - this.#windowAt;
+    return at;
   }
+
+  #advanceWindow(count: number): number {
+    this.#require(count);
+    this.#window = this.readAt(this.position, Math.min(this.left, Math.max(count, WINDOW_BYTES)));
+    this.#windowAt = this.position;
+    this.position += count;
+    return 0;
+  }
+}
+
+/** Whether a string with this first byte is stored as an integer. */
+function isInteger(first: number): boolean {
+  return first >= Prefix.Int8 && first <= Prefix.Int32;
 }
 
 export class TooLongError extends RdbError {}

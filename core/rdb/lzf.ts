@@ -1,6 +1,7 @@
 /** Decompresses LZF, which consists of runs of literal bytes, and references to earlier output. */
 
 import { damaged } from "./format.ts";
+import { newBytes } from "../platform/bytes.ts";
 
 /** The most that LZF can expand its input: a reference of 3 bytes copies 264. */
 const RATIO_MAX = 88;
@@ -8,13 +9,14 @@ const RUN_BYTES_MAX = 264;
 /** How far back a reference can point. */
 const DISTANCE_MAX = 8 << 10;
 const INPUT_BYTES = 64 << 10;
+const NO_BYTES: Uint8Array = new Uint8Array();
 
 /** Expands one compressed string from its start to its end, and keeps only what references can still reach. */
 export class LzfReader {
-  #input: Uint8Array = new Uint8Array();
+  #input = NO_BYTES;
   #inputAt = 0;
   /** The latest output, which begins at the offset `#outputAt` of the string. */
-  #output: Uint8Array = new Uint8Array();
+  #output = NO_BYTES;
   #outputAt = 0;
 
   /**
@@ -35,7 +37,7 @@ export class LzfReader {
     const expanded = this.#outputAt + this.#output.length;
     const start = Math.max(this.#outputAt, Math.min(position, expanded - DISTANCE_MAX));
     const end = position + count;
-    const output = new Uint8Array(Math.min(this.length, Math.max(expanded, end + RUN_BYTES_MAX)) - start);
+    const output = newBytes(Math.min(this.length, Math.max(expanded, end + RUN_BYTES_MAX)) - start);
     output.set(this.#output.subarray(start - this.#outputAt));
     let written = expanded - start;
     while (start + written < end) written = this.#expandRun(output, written);

@@ -202,7 +202,7 @@ serverTest(
   "SHUTDOWN ends a load, which then begins again, and a subscriber stays",
   async (dir, port, flags) => {
     const address = `127.0.0.1:${port}`;
-    const keys = 60_000;
+    const keys = 400_000;
     {
       await using redis = new KvProcess([...flags, "--enable-debug-command", "yes"], {
         program: "redis-server",

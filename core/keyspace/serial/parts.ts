@@ -95,7 +95,17 @@ export function itemOfRecord(record: readonly string[]): Item {
 
 export function bytesOfItems(items: readonly Item[]): number {
   let bytes = 0;
-  for (const { words } of items) for (const { length } of words) bytes += length + WORD_BYTES;
+  for (const item of items) bytes += bytesOfItem(item);
+  return bytes;
+}
+
+function bytesOfItem({ words }: Item): number {
+  return lengthOfAll(words) + WORD_BYTES * words.length;
+}
+
+function lengthOfAll(words: readonly string[]): number {
+  let bytes = 0;
+  for (let i = 0; i < words.length; i++) bytes += words[i]!.length;
   return bytes;
 }
 
@@ -104,12 +114,14 @@ export function bytesOfItems(items: readonly Item[]): number {
  * entry's ID and a member's score do not count.
  */
 export function largestElement({ type, items }: Pick<Part, "type" | "items">): number {
-  const sum = (words: readonly string[]) => words.reduce((bytes, { length }) => bytes + length, 0);
-  const sizeOf = ({ section, words }: Item) =>
-    section === "entries" ? sum(words) - words[0]!.length : section !== "members" ? 0 : sum(
-      type === "zset" ? words.slice(0, 1) : words,
-    );
-  return items.reduce((max, item) => Math.max(max, sizeOf(item)), 0);
+  let largest = 0;
+  for (const { section, words } of items) {
+    if (section === "entries") largest = Math.max(largest, lengthOfAll(words) - words[0]!.length);
+    else if (section === "members") {
+      largest = Math.max(largest, type === "zset" ? words[0]!.length : lengthOfAll(words));
+    }
+  }
+  return largest;
 }
 
 /** The length of the longest name of a group, a consumer, a producer or its message. */
@@ -145,7 +157,7 @@ export function* inRuns(items: Iterable<Item>, isAppended = false): Generator<It
   let run = [] as Item[];
   let bytes = 0;
   for (const item of items) {
-    const more = bytesOfItems([item]);
+    const more = bytesOfItem(item);
     if (run.length === itemsMax || (run.length > 0 && bytes + more > PART_BYTES_MAX)) {
       yield run;
       run = [];

@@ -45,15 +45,39 @@ function packed(unpack: (bytes: Uint8Array) => Words): WordsOf {
   return (input) => unpack(input.string());
 }
 
+/** Returns the encoding of a collection that is a list of words, one or two for each member. */
 function members(type: CollectionType, wordsOf: WordsOf): Encoding {
-  const width = type === "hash" || type === "zset" ? 2 : 1;
+  const isPaired = type === "hash" || type === "zset";
   function* read(input: Input): Generator<Item> {
-    for (const words of inGroups(wordsOf(input), width)) {
-      if (type === "zset" && doubleOf(words[1]!) === undefined) damaged("a score is not a number");
-      yield { section: "members", words };
+    let name: string | undefined;
+    for (const word of wordsOf(input)) {
+      if (!isPaired) yield { section: "members", words: [word] };
+      else if (name === undefined) name = word;
+      else {
+        yield { section: "members", words: [name, type === "zset" ? checkedScore(word) : word] };
+        name = undefined;
+      }
     }
+    if (name !== undefined) damaged("a member lacks its value");
   }
   return { type, read };
+}
+
+/** Returns the encoding of a collection that is a count, and then that many members. */
+function countedMembers(type: CollectionType, wordsOf: (input: Input) => string[]): Encoding {
+  function* read(input: Input): Generator<Item> {
+    for (let left = input.length(); left > 0; left--) yield { section: "members", words: wordsOf(input) };
+  }
+  return { type, read };
+}
+
+function checkedScore(text: string): string {
+  return doubleOf(text) === undefined ? damaged("a score is not a number") : text;
+}
+
+function binaryScore(input: Input): string {
+  const score = input.double();
+  return Number.isNaN(score) ? damaged("a score is not a number") : formatDouble(score);
 }
 
 function* inGroups(words: Iterable<string>, width: number): Generator<string[]> {
@@ -68,7 +92,7 @@ function* inGroups(words: Iterable<string>, width: number): Generator<string[]> 
 
 function scoreText(input: Input): string {
   const length = input.byte();
-  return SPECIAL_SCORES[length] ?? input.text(length);
+  return checkedScore(SPECIAL_SCORES[length] ?? input.text(length));
 }
 
 /** Returns the item for a hash's field and value. An `expiresMs` of 0 means no TTL. */
@@ -185,7 +209,7 @@ function stream(code: number): [number, Encoding] {
 }
 
 const COMMON: readonly [number, Encoding][] = [
-  [ValueType.List, members("list", counted((input) => [input.word()]))],
+  [ValueType.List, countedMembers("list", (input) => [input.word()])],
   [ValueType.ListZiplist, members("list", packed(ziplist))],
   [ValueType.ListOfZiplists, members("list", counted(packed(ziplist)))],
   [
@@ -195,17 +219,14 @@ const COMMON: readonly [number, Encoding][] = [
       counted((input) => input.length() === PLAIN_NODE ? [input.word()] : listpack(input.string())),
     ),
   ],
-  [ValueType.Set, members("set", counted((input) => [input.word()]))],
+  [ValueType.Set, countedMembers("set", (input) => [input.word()])],
   [ValueType.Intset, members("set", packed(intset))],
   [ValueType.SetListpack, members("set", packed(listpack))],
-  [ValueType.SortedSetOfTexts, members("zset", counted((input) => [input.word(), scoreText(input)]))],
-  [
-    ValueType.SortedSet,
-    members("zset", counted((input) => [input.word(), formatDouble(input.view(8).getFloat64(0, true))])),
-  ],
+  [ValueType.SortedSetOfTexts, countedMembers("zset", (input) => [input.word(), scoreText(input)])],
+  [ValueType.SortedSet, countedMembers("zset", (input) => [input.word(), binaryScore(input)])],
   [ValueType.SortedSetZiplist, members("zset", packed(ziplist))],
   [ValueType.SortedSetListpack, members("zset", packed(listpack))],
-  [ValueType.Hash, members("hash", counted((input) => [input.word(), input.word()]))],
+  [ValueType.Hash, countedMembers("hash", (input) => [input.word(), input.word()])],
   [ValueType.HashZipmap, members("hash", packed(zipmap))],
   [ValueType.HashZiplist, members("hash", packed(ziplist))],
   [ValueType.HashListpack, members("hash", packed(listpack))],

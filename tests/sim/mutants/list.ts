@@ -17,6 +17,7 @@
 
 import { CATCH_UP_MUTANTS } from "./catch_up.ts";
 import { STAGED_MUTANTS } from "./staged.ts";
+import { FIRST_LOAD_MUTANTS } from "./first_load.ts";
 import { FLUSH_MUTANTS } from "./flushes.ts";
 import { CLIENT_MUTANTS } from "./clients.ts";
 import { CLOCK_MUTANTS } from "./clocks.ts";
@@ -120,6 +121,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ARCHIVE_TROUBLE_MUTANTS,
   ...ARCHIVE_READING_MUTANTS,
   ...RESTORE_MUTANTS,
+  ...FIRST_LOAD_MUTANTS,
   ...FEATURE_MUTANTS,
   ...MEMORY_MUTANTS,
   ...MEMBERSHIP_MUTANTS,
