@@ -24,6 +24,7 @@ import type { ArchiveStatus, ServerSettings, StatusReply } from "../../proto/gen
 import type {
   CursorReply,
   CursorRequest,
+  RunningTime,
   ScanReply,
   ScanRequest,
   SizesRequest,
@@ -351,6 +352,8 @@ export interface Databases {
   cursor(address: string, request: CursorRequest, options?: CallOptions): Promise<CursorReply>;
   /** Resolves with the memory usage that counts against `maxmemory`, from each owner that replies. */
   usage(options?: CallOptions): Promise<UsageReply[]>;
+  /** Resolves with the sampled running times of the Redis commands. A command appears once for each owner. */
+  runningTimes(options?: CallOptions): Promise<RunningTime[]>;
   /** Ends the long scripts that have not committed, and returns their number. Only an admin ends those of others. */
   killScripts(options?: CallOptions): Promise<number>;
   /**

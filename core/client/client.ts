@@ -32,6 +32,7 @@ import {
   killScripts,
   pauseExpiry,
   ringWithDatabases,
+  runningTimes,
   scan,
   sizes,
   usage,
@@ -109,6 +110,7 @@ class KvClient implements Client {
     cursor: (address, request, options) =>
       this.#scoped(options, (context) => cursor(context, address, request)),
     usage: (options) => this.#scoped(options, usage),
+    runningTimes: (options) => this.#scoped(options, runningTimes),
     killScripts: (options) => this.#scoped(options, killScripts),
     pauseExpiry: (durationMs, options) =>
       this.#scoped(options, (context) => pauseExpiry(context, durationMs)),

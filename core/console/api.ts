@@ -184,8 +184,19 @@ export interface Diagnosis {
   readonly frontEnds: readonly { readonly address: string; readonly figures?: FrontEndFigures | undefined }[];
   /** The slow commands, slowest first. */
   readonly slow: readonly SlowRow[];
+  /** The running times at the owners since they started, the costliest command first. */
+  readonly running: readonly RunningRow[];
   readonly hot: readonly HotRow[];
   readonly clients: readonly ClientRow[];
+}
+
+/** How often, and for how long, a command has run. Both are estimated from samples. */
+export interface RunningRow {
+  readonly command: string;
+  readonly runs: number;
+  readonly totalMs: number;
+  /** The command's part of the running time of all commands, from 0 to 1. */
+  readonly share: number;
 }
 
 /** The statistics of one front end that has answered. */

@@ -70,6 +70,11 @@ export class Output {
     return this.#isCongested;
   }
 
+  /** Whether replies are thrown away, because the connection has closed. */
+  get isDiscarding(): boolean {
+    return this.#isDiscarding;
+  }
+
   /** Reserves the place for the reply to the next request. */
   reserve(): PendingReply {
     const pending = new PendingReply((this.#last?.number ?? 0) + 1);

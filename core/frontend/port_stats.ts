@@ -51,6 +51,10 @@ export class PortStats {
   refused = 0;
   /** Connections that were closed for going beyond a limit. */
   evicted = 0;
+  /** Commands that did not run because their connection had closed. */
+  dropped = 0;
+  /** Writes that ran, but whose connection had closed before their reply. */
+  undelivered = 0;
   calls = 0;
   inputBytes = 0;
   outputBytes = 0;

@@ -179,6 +179,7 @@ export class NodeSlots {
     );
     return [
       ...this.senders.metrics.metrics(),
+      ...this.redis.runningTimes.metrics(),
       ...this.search.metrics(),
       histogram("kv_log_sync_duration_seconds", "Latency of an fsync of the log.", engine.syncTimes),
       counter("kv_log_written_bytes_total", "Bytes written to the log.", engine.loggedBytes),
@@ -247,7 +248,7 @@ export class NodeSlots {
     services.stream(cluster.replicate, (replies) => this.replica.open(replies));
     this.transactions.bind(services);
     this.redis.bind(services);
-    this.eviction.bind(services);
+    this.eviction.bind(services, () => this.redis.runningTimes.all());
     this.search.bind(services);
     this.peers.bind(services);
     services.unary(cluster.fetchRow, (request) => this.#mender.answer(request));

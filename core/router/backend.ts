@@ -53,6 +53,15 @@ export interface Stall {
   readonly sinceMs: number;
 }
 
+/** Commands whose client gets no result: a single one, an EXEC, or those of a bundle. */
+export interface LostCommands {
+  /** The name of the first one. */
+  readonly name: string;
+  readonly count: number;
+  /** When they began to wait, by the monotonic clock. */
+  readonly sinceMs: number;
+}
+
 /** The callbacks by which the router reaches a client connection outside of its requests. */
 export interface LaneListener {
   /** Delivers a published message, once for each matching subscription. `name` is the subscribed channel or pattern. */
@@ -77,6 +86,12 @@ export interface LaneListener {
    * them out.
    */
   mustWait?(nowMs: number): boolean;
+  /** Whether the client has ended its input, or its connection has closed. */
+  readonly isEnded?: boolean;
+  /** Reports commands that never run, because the lane was abandoned or closed. */
+  dropped?(commands: LostCommands): void;
+  /** Reports writes that have run, and whose result has come after {@link isEnded}. */
+  ranAfterEnd?(commands: LostCommands): void;
   /** Called periodically while the lane's units make no progress. */
   stalled?(): void;
   /**

@@ -40,6 +40,11 @@ export function tryAgain(reason: string): CommandError {
   return new CommandError(textOf("TRYAGAIN", `the command was not run: ${reason}`));
 }
 
+/** Whether this is a `TRYAGAIN` error, which means that the command has not run. */
+export function isTryAgain({ message }: CommandError): boolean {
+  return message.startsWith("TRYAGAIN ");
+}
+
 /** Returns the error for the commands that a connection had sent behind one that an outage has ended. */
 export function behindFailure(): CommandError {
   return tryAgain("an earlier command of this connection has timed out, or its outcome is unknown");

@@ -37,10 +37,11 @@ import type { Blocker } from "./blocking/blocker.ts";
 import { Blocking } from "./blocking/blocking.ts";
 import { Holds } from "./blocking/holds.ts";
 import { Dispatcher } from "./dispatcher.ts";
-import { refusal, tryAgain } from "./errors.ts";
+import { isTryAgain, refusal, tryAgain } from "./errors.ts";
 import { type OnResult, PendingUnit } from "./pending_unit.ts";
 import { KeyspaceEvents } from "./pubsub/keyspace_events.ts";
 import type { LaneQueue } from "./lane_queue.ts";
+import { lostCommandsOf } from "./lost_commands.ts";
 import type { Request, Response } from "./upstream.ts";
 import { Upstreams } from "./upstreams.ts";
 import type { Order } from "./order.ts";
@@ -208,6 +209,7 @@ class RouterLane implements Lane {
   #blocker: Blocker | undefined;
   #tracker: LaneTracker | undefined;
   #announced: NamedClient | undefined;
+  #isAbandoned = false;
   #isClosed = false;
 
   constructor(private readonly router: Router, private readonly listener: LaneListener) {
@@ -340,6 +342,7 @@ class RouterLane implements Lane {
   #pendingOf(content: RedisUnit, done: Done<Completion>, split?: Split): PendingUnit {
     const { blocking } = this.router;
     const onResult: OnResult = (result) => {
+      if (this.listener.isEnded) this.#reportLoss(unit, result);
       if (result instanceof CommandError) return void (this.#isClosed || done(result));
       if (unit.writes) blocking.wrote(unit);
       if (this.#isClosed) return;
@@ -351,6 +354,15 @@ class RouterLane implements Lane {
     const unit: PendingUnit = new PendingUnit(content, onResult, members);
     if (unit.isScripted && this.listener.replyToScript) unit.relay = new Relay(this.listener);
     return unit;
+  }
+
+  /** Tells the listener what has become of a unit whose client may have gone. */
+  #reportLoss(unit: PendingUnit, result: Uint8Array | CommandError): void {
+    if (!(result instanceof CommandError)) {
+      if (unit.writes) this.listener.ranAfterEnd?.(lostCommandsOf(unit.content, unit.queuedMs));
+    } else if ((this.#isAbandoned || this.#isClosed) && isTryAgain(result)) {
+      this.listener.dropped?.(lostCommandsOf(unit.content, unit.queuedMs));
+    }
   }
 
   /**
@@ -423,6 +435,7 @@ class RouterLane implements Lane {
   }
 
   abandon(): void {
+    this.#isAbandoned = true;
     this.#queue.abandon();
   }
 
@@ -445,7 +458,9 @@ class RouterLane implements Lane {
     if (this.#isClosed) return;
     this.#isClosed = true;
     for (const unit of this.#queue.units) {
-      if (unit !== this.#blocker?.attempt) unit.withdraw();
+      if (unit === this.#blocker?.attempt) continue;
+      const isAwaited = !unit.isReported;
+      if (unit.withdraw() && isAwaited) this.listener.dropped?.(lostCommandsOf(unit.content, unit.queuedMs));
     }
     if (this.#blocker !== undefined) this.router.blocking.abandon(this.#blocker);
     if (this.#announced !== undefined) this.announce({ ...this.#announced, name: "" });

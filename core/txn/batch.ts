@@ -34,6 +34,10 @@ export interface RunnableUnit {
    * because of another one.
    */
   readonly bundled?: number | undefined;
+  /** Set while the unit's current run is timed. Whoever runs the unit stops it at each pause, and at the run's end. */
+  readonly stopwatch?: { stop(): void; resume(): void } | undefined;
+  /** Tells a large unit how long it has taken, from when it was found to be large until it ended. */
+  ranLarge?(ms: number): void;
   /** Returns the unit's encoded request, to pass to a worker. A unit without this method cannot become large. */
   encoded?(): readonly Uint8Array[];
   /** Whether the unit declares more than `count` keys. This is cheaper than reading `keys` if it has far more. */

@@ -91,6 +91,7 @@ export class PendingBatch implements Waiting {
    * pins.
    */
   #large: StagedRun | undefined;
+  #largeSinceMs: number | undefined;
   /** The wait for memory, once a run of the batch's long unit has found no room in the memory budget. */
   #memoryWait: MemoryWait | undefined;
   /** When the batch arrived, or last reported progress to its front end. */
@@ -393,8 +394,10 @@ export class PendingBatch implements Waiting {
 
   #pollLarge(large: StagedRun, nowMs: number): PollOutcome {
     if (this.batch.isAbandoned()) throw this.#timedOut();
+    this.#largeSinceMs ??= nowMs;
     if (large.poll(nowMs) === "done") {
       large.close();
+      this.batch.units[0]!.ranLarge?.(this.parts.clock.monotonicMs() - this.#largeSinceMs);
       return "done";
     }
     this.#reportProgress(nowMs);

@@ -1,6 +1,6 @@
 /** The tools that find a problem, on a multi-slot cluster with two front ends, and in `kv server`. */
 
-import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertNotMatch, assertRejects } from "@std/assert";
 import type { Diagnosis } from "../../core/console/api.ts";
 import { Connection } from "../differential/resp.ts";
 import { freePort } from "./harness/ports.ts";
@@ -106,6 +106,18 @@ Deno.test("diagnosis: a multi-slot cluster with two front ends", async (t) => {
     );
 
   await t.step("counts hits, misses and expiries once, whatever runs again", () => checkCounters(second));
+
+  await t.step("the console and INFO have the running times of a transaction's commands", async () => {
+    await redisReplies(second, "CONFIG RESETSTAT", "MULTI", "PFADD visitors ann", "PFCOUNT visitors", "EXEC");
+    await report(({ running }) =>
+      assert(running.some(({ command, totalMs }) => command === "pfcount" && totalMs > 0))
+    );
+    await settles("the other front end has them", async () => {
+      const info = await redisReplies(first, "INFO runstats");
+      assertMatch(info, /runstat_pfcount:runs=[1-9]\d*,usec=[1-9]/);
+      assertNotMatch(info, /runstat_set:/);
+    });
+  });
 
   await t.step("MONITOR shows the other front end's script, which logs once", async () => {
     await report(({ frontEnds }) => assertEquals(frontEnds.filter(({ figures }) => figures).length, 2));

@@ -1,6 +1,6 @@
 /** What the front ends report: slow commands, hot keys and clients. */
 
-/** @import { ClientRow, Diagnosis, FrontEndFigures, HotRow, Origin, SlowRow } from "../api.ts" */
+/** @import { ClientRow, Diagnosis, FrontEndFigures, HotRow, Origin, RunningRow, SlowRow } from "../api.ts" */
 /** @import { Column } from "./table.js" */
 import { inline } from "./bytes.js";
 import { find, html } from "./dom.js";
@@ -29,6 +29,15 @@ const SLOW = [
   ["When", ({ agoMs }) => `${duration(Math.max(1000, agoMs))} ago`, "number"],
   ["Client", ({ name, address }) => html("span.client", { title: `${name} ${address}` }, name || address)],
   ...ORIGIN,
+];
+
+/** @type {Column<RunningRow>[]} */
+const RUNNING = [
+  ["Command", ({ command }) => command.toUpperCase()],
+  ["Share", ({ share }) => html("b", {}, `${(100 * share).toFixed(1)} %`), "number"],
+  ["In all", ({ totalMs }) => totalMs < 60_000 ? latency(totalMs) : duration(totalMs), "number"],
+  ["Runs", ({ runs }) => compact(runs), "number"],
+  ["Each", ({ runs, totalMs }) => latency(totalMs / runs), "number"],
 ];
 
 /** @type {Column<HotRow>[]} */
@@ -81,11 +90,17 @@ function note(text) {
 
 export const diagnosisPoll = new Poll(PERIODS_MS.diagnosis, async (signal) => {
   /** @type {Diagnosis} */
-  const { onlyOf, frontEnds, slow, hot, clients } = await get("diagnosis.json", signal);
+  const { onlyOf, frontEnds, slow, running, hot, clients } = await get("diagnosis.json", signal);
   note(
     onlyOf === undefined ? "" : `Only the commands and clients of ${onlyOf} are shown. An admin sees all.`,
   );
   showTable("#slow", SLOW, slow, "The slow logs are empty.");
+  showTable(
+    "#running",
+    RUNNING,
+    running,
+    onlyOf === undefined ? "No command has run, or an owner does not answer." : "Only an admin sees these.",
+  );
   showTable("#hot", HOT, hot, "No command has named a key lately.");
   showTable("#clients", CLIENTS, clients, "No Redis client is connected.");
   showTable(

@@ -10,6 +10,7 @@ import { isVouchedFor } from "../loading/rules.ts";
 import { type Conf, isUnmet, type ParameterName, parameterOf, type Scope, SPELLINGS } from "../parameters.ts";
 import { askOthers, type FrontEndPart } from "../other_front_ends.ts";
 import type { ClientSession, Server, SessionCommand } from "../session.ts";
+import { decodeRunningTimes, encodeRunningTimes, runningTimesOf } from "../diagnosis/running_times.ts";
 import { Stats } from "../stats.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { wrongArity } from "../../keyspace/redis/errors.ts";
@@ -190,11 +191,12 @@ async function set(session: ClientSession, args: Args): Promise<Reply> {
 
 async function resetStats(session: ClientSession): Promise<Reply> {
   const usage = await usageOf(session);
-  session.server.stats = new Stats(usage);
+  const times = session.server.loading === undefined ? await runningTimesOf(session.account) : [];
+  session.server.stats = new Stats(usage, times);
   await askOthers(
     session,
     "config|resetstat",
-    [usage.expiredKeys, usage.evictedKeys, usage.expiredFields].map(String),
+    [usage.expiredKeys, usage.evictedKeys, usage.expiredFields, encodeRunningTimes(times)].map(String),
   );
   return OK;
 }
@@ -227,12 +229,12 @@ export const CONFIG_PARTS: Readonly<Record<string, FrontEndPart>> = {
     }
     return [];
   },
-  "config|resetstat"(server, _, [expired = "", evicted = "", fields = "0"]) {
+  "config|resetstat"(server, _, [expired = "", evicted = "", fields = "0", times = ""]) {
     server.stats = new Stats({
       expiredKeys: parseInteger(expired),
       evictedKeys: parseInteger(evicted),
       expiredFields: parseInteger(fields),
-    });
+    }, decodeRunningTimes(times));
     return [];
   },
 };

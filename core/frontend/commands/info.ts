@@ -7,6 +7,7 @@ import { BusySessions } from "../busy_sessions.ts";
 import { Texts } from "../script_texts.ts";
 import { verbatim } from "./subcommands.ts";
 import { Observer } from "../diagnosis/observer.ts";
+import { runningTimesOf, runningTimesSince } from "../diagnosis/running_times.ts";
 import type { LoadProgress } from "../loading/accounts.ts";
 import { traitsOf } from "../libraries.ts";
 import { NO_BYTES } from "../output.ts";
@@ -36,7 +37,7 @@ type Fields = Readonly<Record<string, string | number>>;
 /** Returns the cluster's usage figures. It asks the cluster only once for all sections of an INFO. */
 type Usage = () => ReturnType<typeof usageOf>;
 
-const NOT_BY_DEFAULT = ["Commandstats", "Latencystats"];
+const NOT_BY_DEFAULT = ["Commandstats", "Latencystats", "Runstats"];
 
 /** Formats a size as INFO's `_human` fields do, such as `1.50M`. */
 function human(bytes: number): string {
@@ -273,6 +274,8 @@ async function statsFields(session: ClientSession, usage: Usage): Promise<Fields
     acl_access_denied_cmd: denied.get("command") ?? 0,
     acl_access_denied_key: denied.get("key") ?? 0,
     acl_access_denied_channel: denied.get("channel") ?? 0,
+    kv_dropped_commands: stats.count("dropped"),
+    kv_undelivered_replies: stats.count("undelivered"),
   };
 }
 
@@ -333,9 +336,19 @@ function latencyFields(session: ClientSession): Fields {
   ]));
 }
 
+async function runningTimeFields(session: ClientSession): Promise<Fields> {
+  const { server, account } = session;
+  if (server.loading !== undefined || !await reportsClusterCounters(session)) return {};
+  const times = runningTimesSince(server.stats.runningTimesBefore, await runningTimesOf(account));
+  return Object.fromEntries(times.map(({ command, runs, microseconds }) => [
+    `runstat_${command}`,
+    `runs=${runs},usec=${microseconds},usec_per_run=${(microseconds / runs).toFixed(2)}`,
+  ]));
+}
+
 type Sections = Readonly<Record<string, (session: ClientSession, usage: Usage) => Fields | Promise<Fields>>>;
 
-/** The sections of INFO, in Redis' order. */
+/** The sections of INFO, in Redis' order. `Runstats` is kv's own. */
 const SECTIONS: Sections = {
   Server: serverFields,
   Clients: clientFields,
@@ -348,6 +361,7 @@ const SECTIONS: Sections = {
   Commandstats: commandFields,
   Errorstats: errorFields,
   Latencystats: latencyFields,
+  Runstats: runningTimeFields,
   Cluster: clusterFields,
   Keyspace: (session) => session.server.loading === undefined ? keyspaceInfo(session) : {},
 };

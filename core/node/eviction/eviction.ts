@@ -108,8 +108,16 @@ export class Eviction {
     return true;
   }
 
-  bind(services: Services): void {
-    services.unary(databases.usage, () => this.#usage());
+  /**
+   * Serves the call `Usage`.
+   *
+   * @param runningTimes returns the running times of the node's commands, which that call carries too
+   */
+  bind(services: Services, runningTimes: () => UsageReply["runningTimes"]): void {
+    services.unary(databases.usage, ({ withRunningTimes }) => ({
+      ...this.#usage(),
+      runningTimes: withRunningTimes ? runningTimes() : [],
+    }));
   }
 
   adopt(ring: Pick<Ring, "maxmemory" | "maxmemorySuspendedAtMs" | "following" | "loading"> & Sealing): void {
@@ -377,7 +385,7 @@ export class Eviction {
     return sum;
   }
 
-  #usage(): UsageReply {
+  #usage(): Omit<UsageReply, "runningTimes"> {
     const { owners, ring } = this.parts.ownership;
     const slots = [...owners.keys()];
     if (this.#setting.bytes > 0) quietly(() => this.#measureGarbage());

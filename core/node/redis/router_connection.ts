@@ -23,6 +23,7 @@ import { Audience, type Channels } from "./channels.ts";
 import type { KeyWaits } from "./key_waits.ts";
 import type { MessageHistory } from "./message_history.ts";
 import type { NamedClients } from "./named_clients.ts";
+import type { RunningTimes } from "./running_times.ts";
 import { SendBuffer } from "./send_buffer.ts";
 import { TrackedKeys, type TrackingParts } from "./tracked_keys.ts";
 import type { Surveys } from "./surveys.ts";
@@ -81,6 +82,7 @@ export interface ConnectionParts extends TrackingParts {
   readonly surveys: Surveys;
   readonly validator: WriteIdValidator;
   readonly metrics: Pick<OperationMetrics, "addRedis">;
+  readonly runningTimes: RunningTimes;
   readonly channels: Channels;
   readonly waits: Pick<KeyWaits, "add">;
   readonly uploadTotals: UploadTotals;
@@ -124,7 +126,7 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
     super();
     this.#unsent = new SendBuffer(outgoing, parts.clock, () => this.#advance());
     this.#tracked = new TrackedKeys(parts, caller, this.#unsent);
-    this.#uploads = new Uploads(parts.uploadTotals);
+    this.#uploads = new Uploads(parts.uploadTotals, parts.runningTimes);
     this.#audience = new Audience(
       caller,
       (message) => this.#publish(message),
@@ -138,7 +140,7 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
   }
 
   read(slot: number, message: RedisUnit, moment: ArrivalTime): Completion | undefined {
-    const unit = new DirectRead(message);
+    const unit = new DirectRead(message, this.parts.runningTimes);
     return this.#read(slot, unit, moment) && unit.completion;
   }
 
@@ -166,7 +168,7 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
         const bytes = bytesOfUnit(unit);
         flight.bytes += bytes;
         this.#batchBytes += bytes;
-        open.add(new RunnableRedisUnit(unit), moment);
+        open.add(new RunnableRedisUnit(unit, this.parts.runningTimes), moment);
         this.#workedSince(moment);
       });
     } catch (error) {
@@ -357,7 +359,7 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
     const { caller } = this;
     // `map` would return another kind of array once V8 has optimized it, and all its readers would be compiled again.
     const runnable: RunnableUnit[] = [];
-    for (const unit of units) runnable.push(uploaded ?? new RunnableRedisUnit(unit));
+    for (const unit of units) runnable.push(uploaded ?? new RunnableRedisUnit(unit, this.parts.runningTimes));
     const isAbandoned = this.#isAbandoned;
     return { kind, slot, caller, units: runnable, identity, requestHash, untilMs: Infinity, isAbandoned };
   }

@@ -18,6 +18,7 @@ import type { Caller } from "../../platform/ports.ts";
 import { checkDatabase } from "../../platform/spaces.ts";
 import type { Pieces, ResultSink, RunnableUnit } from "../../txn/batch.ts";
 import { piecesOf } from "./pieces.ts";
+import type { RunningTimes, Stopwatch } from "./running_times.ts";
 import { type BlockedOn, type Completion, KeyPositions, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
 
 /**
@@ -30,9 +31,14 @@ export class RunnableRedisUnit implements RunnableUnit {
   readonly stay: boolean;
   readonly isLong: boolean;
   #keys: readonly RowName[] | undefined = undefined;
+  stopwatch: Stopwatch | undefined = undefined;
 
-  /** Validates the unit. Throws KvError `invalid` if it is malformed. */
-  constructor(protected readonly unit: RedisUnit) {
+  /**
+   * Validates the unit. Throws KvError `invalid` if it is malformed.
+   *
+   * @param times where its running times are counted, if anywhere
+   */
+  constructor(protected readonly unit: RedisUnit, private readonly times?: RunningTimes) {
     const { db, protocol, multi, watched, calls } = unit;
     checkDatabase(db);
     for (const each of watched) checkDatabase(each.db);
@@ -71,6 +77,8 @@ export class RunnableRedisUnit implements RunnableUnit {
     }
     const recorder = unit.tracking && new FootprintRecorder(context, unit.tracking);
     if (recorder !== undefined) context = recorder.context;
+    const stopwatch = this.stopwatch = this.times?.sample(unit);
+    if (stopwatch !== undefined) context = withStopwatch(context, stopwatch);
     if (context.following !== undefined) context = asReplica(context, context.following.source);
     if (unit.isFlush && (permissionsOf(caller)?.mayRunAny(["flushdb", "flushall"]) ?? true)) {
       context = withoutDelEvents(context);
@@ -83,6 +91,10 @@ export class RunnableRedisUnit implements RunnableUnit {
       sink && unit.multi && !unit.isBundle ? writerOf(sink) : undefined,
     );
     return isSteps(result) ? this.#encodeAfter(result, recorder) : this.#encode(result, recorder);
+  }
+
+  ranLarge(ms: number): void {
+    this.times?.addLarge(this.unit, ms);
   }
 
   declaresMoreThan(count: number): boolean {
@@ -168,6 +180,14 @@ function writerOf(sink: ResultSink): (reply: Uint8Array) => void {
     sink.write(replyHead(reply));
     sink.write(reply);
   };
+}
+
+function withStopwatch(context: Context, stopwatch: Stopwatch): Context {
+  const onCall: Context["onCall"] = (db, args) => {
+    stopwatch.called(args);
+    context.onCall?.(db, args);
+  };
+  return { ...context, onCall };
 }
 
 function withoutDelEvents(context: Context): Context {

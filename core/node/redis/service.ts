@@ -18,6 +18,7 @@ import { KeyWaits } from "./key_waits.ts";
 import { MessageHistory } from "./message_history.ts";
 import { NamedClients } from "./named_clients.ts";
 import { RouterConnection } from "./router_connection.ts";
+import { RunningTimes } from "./running_times.ts";
 import type { TrackedKeys } from "./tracked_keys.ts";
 import { Surveys } from "./surveys.ts";
 
@@ -35,12 +36,14 @@ interface ServiceParts extends Pick<World, "memoryGuard">, KeyLayout {
  * per commit.
  */
 export class RedisService {
+  readonly runningTimes: RunningTimes;
   readonly #channels: Channels;
   readonly #waits: KeyWaits;
   readonly #tracking = new Set<TrackedKeys>();
   readonly #history: MessageHistory;
 
   constructor(private readonly parts: ServiceParts) {
+    this.runningTimes = new RunningTimes(parts.clock);
     this.#channels = new Channels(parts.clock, parts.memoryGuard);
     this.#waits = new KeyWaits(parts.engine, parts.ownership);
     this.#history = new MessageHistory(parts.engine, parts.ownership, parts.memoryGuard);
@@ -53,6 +56,7 @@ export class RedisService {
     const parts = {
       ...this.parts,
       validator,
+      runningTimes: this.runningTimes,
       surveys: new Surveys(this.parts.clock),
       uploadTotals: { ordinary: 0, large: 0 },
       channels: this.#channels,

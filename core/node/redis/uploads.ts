@@ -5,6 +5,7 @@ import { isLargeRequest, ORDINARY_WORDS_MAX, UPLOAD_BYTES_MAX } from "../../keys
 import { KvError } from "../../platform/errors.ts";
 import type { RunnableUnit } from "../../txn/batch.ts";
 import { RunnableRedisUnit } from "./runnable_unit.ts";
+import type { RunningTimes } from "./running_times.ts";
 import { RedisUnit, type UnitPart } from "../../../proto/gen/kv/v1/redis.ts";
 import { Reader } from "../../../proto/wire.ts";
 
@@ -40,7 +41,7 @@ interface Upload {
 export class Uploads {
   readonly #byId = new Map<number, Upload>();
 
-  constructor(private readonly totals: UploadTotals) {}
+  constructor(private readonly totals: UploadTotals, private readonly times?: RunningTimes) {}
 
   /** Adds a part to the upload of this request. Throws KvError `overloaded` or `invalid`. */
   add(id: number, part: UnitPart): void {
@@ -60,7 +61,7 @@ export class Uploads {
     const upload = this.#byId.get(id);
     if (upload === undefined) return undefined;
     const parts = upload.parts.splice(0);
-    if (upload.kind === "ordinary") return new RunnableRedisUnit(decode(parts));
+    if (upload.kind === "ordinary") return new RunnableRedisUnit(decode(parts), this.times);
     return {
       keys: [],
       connection,
@@ -70,6 +71,7 @@ export class Uploads {
       isLarge: true,
       encoded: () => parts,
       run: refuse,
+      ranLarge: (ms) => this.times?.addLarge(undefined, ms),
     };
   }
 

@@ -84,6 +84,8 @@ export class DirectReader {
     } catch {
       // The read goes in a batch instead, where it gets its refusal or the rows that it lacks.
       return undefined;
+    } finally {
+      unit.stopwatch?.stop();
     }
   }
 

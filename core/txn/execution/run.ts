@@ -236,6 +236,8 @@ export class Run implements RunHooks {
       }
       if (error instanceof Redirect || error instanceof ScriptMissing) return undefined;
       // A trial has read wrong values, so it may fail in any other way.
+    } finally {
+      unit.stopwatch?.stop();
     }
     const nowMs = this.parts.clock.monotonicMs();
     const { claims, misses } = this.rows;
@@ -318,6 +320,7 @@ export class Run implements RunHooks {
 
   /** Keeps what the current unit has done, or rolls it back. */
   #conclude(outcome: Uint8Array | Abort): Attempted {
+    this.#unit!.stopwatch?.stop();
     const { rows } = this;
     const overflow = this.#overflow(outcome instanceof Uint8Array ? outcome.length : 0);
     if (this.#isOverLimit(outcome, overflow) && mayBeLarge(this.parts, this.#unit!)) {
@@ -439,7 +442,9 @@ export class Run implements RunHooks {
       if (this.rows.hasMetPin && this.#stopsAtPin()) throw MISSED;
       if (!this.#fuel.endStep()) continue;
       if (this.misses.touchesTooMuch && mayBeLarge(this.parts, this.#unit!)) throw TOO_MANY;
+      this.#unit!.stopwatch?.stop();
       yield;
+      this.#unit!.stopwatch?.resume();
     }
   }
 

@@ -48,14 +48,14 @@ export const ABANDONED_MUTANTS: readonly Mutant[] = [
     [
       "abandoned: a closed lane keeps its writes",
       "router/router.ts",
-      "if (unit !== this.#blocker?.attempt) unit.withdraw();",
-      "if (!unit.writes && unit !== this.#blocker?.attempt) unit.withdraw();",
+      "if (unit === this.#blocker?.attempt) continue;",
+      "if (unit.writes || unit === this.#blocker?.attempt) continue;",
       "a node that was cut off sends the writes of the connections that it has closed",
     ],
     [
       "abandoned: a command that was being prepared is handed over",
       "frontend/connection.ts",
-      "if (this.#isAbandoned) return done(abandoned());",
+      "return done(abandoned());",
       "",
       "a FLUSHALL runs when the outage ends",
     ],

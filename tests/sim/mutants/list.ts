@@ -31,6 +31,7 @@ import { FIELD_TTL_MUTANTS } from "./field_ttls.ts";
 import { HISTORY_MUTANTS } from "./history.ts";
 import { JSON_MUTANTS } from "./json.ts";
 import { LONG_VALUE_MUTANTS } from "./long_values.ts";
+import { LOSS_MUTANTS } from "./losses.ts";
 import { MEMBERSHIP_MUTANTS } from "./membership.ts";
 import { MEMORY_MUTANTS } from "./memory.ts";
 import type { Mutant } from "./mutant.ts";
@@ -144,4 +145,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...PARTITION_MUTANTS,
   ...PATIENCE_MUTANTS,
   ...PRECEDENCE_MUTANTS,
+  ...LOSS_MUTANTS,
 ];

@@ -205,6 +205,7 @@ export class FrontWorld {
     const client = {
       databases: {
         usage: () => Promise.resolve(this.usage),
+        runningTimes: () => Promise.resolve([]),
         killScripts: () => Promise.resolve(0),
         pauseExpiry: () => Promise.resolve(),
       },

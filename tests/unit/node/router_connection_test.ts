@@ -5,6 +5,7 @@ import { UserRights } from "../../../core/acl/rights.ts";
 import { finished } from "../../../core/keyspace/steps.ts";
 import { TestClock } from "../fixtures/clock.ts";
 import { Audience, Channels } from "../../../core/node/redis/channels.ts";
+import { RunningTimes } from "../../../core/node/redis/running_times.ts";
 import { Surveys } from "../../../core/node/redis/surveys.ts";
 import { NamedClients } from "../../../core/node/redis/named_clients.ts";
 import { type ConnectionParts, RouterConnection } from "../../../core/node/redis/router_connection.ts";
@@ -79,6 +80,7 @@ function open(caller: Caller = MEMBER) {
       read: () => undefined,
     },
     validator: new WriteIdValidator(clock),
+    runningTimes: new RunningTimes(clock),
     metrics: { addRedis: () => {} },
     channels,
     uploadTotals: { ordinary: 0, large: 0 },

@@ -129,7 +129,8 @@ story("an older unit of another slot gets its key between two MULTIs", async (be
 });
 
 Deno.test("used keys: keys with one hash, databases and prefixes are told apart", () => {
-  const [first, second] = ["costarring", "liquid"].map(packedKey);
+  const first = packedKey("costarring");
+  const second = packedKey("liquid");
   assertEquals(first.hash, second.hash);
   const keys = new UsedKeys({ msn: 1, hash: "fnv1a32" });
   const claims = keys.claims = [new Cell(0, 0, first)];

@@ -175,6 +175,15 @@ export interface SizesReply {
 }
 
 export interface UsageRequest {
+  /** Asks for `running_times` too. */
+  withRunningTimes?: boolean | undefined;
+}
+
+/** How often, and for how long, a Redis command has run at a node. Both are estimated from samples. */
+export interface RunningTime {
+  command: string;
+  runs: number;
+  microseconds: number;
 }
 
 export interface UsageReply {
@@ -189,7 +198,11 @@ export interface UsageReply {
   /** Since its start. */
   evictedKeys: number;
   expiredKeys: number;
-  expiredFields?: number | undefined;
+  expiredFields?:
+    | number
+    | undefined;
+  /** Only on request. A node of 0.8 has none. */
+  runningTimes: RunningTime[];
   ringVersion: number;
 }
 
@@ -1495,11 +1508,14 @@ export const SizesReply = {
 };
 
 function createBaseUsageRequest(): UsageRequest {
-  return {};
+  return { withRunningTimes: undefined };
 }
 
 export const UsageRequest = {
-  encode(_: UsageRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+  encode(message: UsageRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.withRunningTimes !== undefined) {
+      writer.uint32(8).bool(message.withRunningTimes);
+    }
     return writer;
   },
 
@@ -1510,6 +1526,67 @@ export const UsageRequest = {
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.withRunningTimes = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseRunningTime(): RunningTime {
+  return { command: "", runs: 0, microseconds: 0 };
+}
+
+export const RunningTime = {
+  encode(message: RunningTime, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.command !== "") {
+      writer.uint32(10).string(message.command);
+    }
+    if (message.runs !== 0) {
+      writer.uint32(16).uint64(message.runs);
+    }
+    if (message.microseconds !== 0) {
+      writer.uint32(24).uint64(message.microseconds);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: RunningTime): RunningTime {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRunningTime();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.command = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.runs = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.microseconds = reader.uint64();
+          continue;
       }
       reader.skip(tag);
     }
@@ -1528,6 +1605,7 @@ function createBaseUsageReply(): UsageReply {
     evictedKeys: 0,
     expiredKeys: 0,
     expiredFields: undefined,
+    runningTimes: [],
     ringVersion: 0,
   };
 }
@@ -1563,6 +1641,9 @@ export const UsageReply = {
     }
     if (message.expiredFields !== undefined) {
       writer.uint32(96).uint64(message.expiredFields);
+    }
+    for (const v of message.runningTimes) {
+      RunningTime.encode(v!, writer.uint32(114).fork()).ldelim();
     }
     if (message.ringVersion !== 0) {
       writer.uint32(40).uint64(message.ringVersion);
@@ -1671,6 +1752,14 @@ export const UsageReply = {
           }
 
           message.expiredFields = reader.uint64();
+          continue;
+        case 14:
+          if (tag !== 114) {
+            break;
+          }
+
+          reader.countElement();
+          message.runningTimes.push(RunningTime.decode(reader, reader.uint32()));
           continue;
         case 5:
           if (tag !== 40) {
