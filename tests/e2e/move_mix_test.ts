@@ -51,7 +51,7 @@ function startCommands(): string[][] {
       `HSET seen lasting 1; XGROUP CREATE stream g 0; XREADGROUP GROUP g crashed COUNT 300 STREAMS stream >;
       XTRIM stream MINID 5; JSON.SET cart $ {"items":[],"total":0}; BF.RESERVE visited 0.01 50;
       FT.CREATE docs PREFIX 1 doc: SCHEMA word TAG n NUMERIC v VECTOR HNSW 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2;
-      FT.ALIASADD alias docs`,
+      FT.ALIASADD former docs`,
     ),
     ["FUNCTION", "LOAD", "#!lua name=answers\nredis.register_function('answer', function() return 42 end)"],
   ];
@@ -161,8 +161,15 @@ Deno.test("a move takes a random mix of keys and users along, after attempts tha
 
     const move = stack.use(new KvProcess([...moveArgs(from, to), "--replace-users", "--pause-max", "1m"]));
     await move.errorLine(/guest0 was removed/);
+    await move.errorLine(/keys were copied/);
+    // The move must not end before these changes.
     move.signal("SIGSTOP");
-    revoked.push(...await changeUsers(here, random, 2).finally(() => move.signal("SIGCONT")));
+    try {
+      revoked.push(...await changeUsers(here, random, 2));
+      await Promise.all(here.pipeline(split("FT.ALIASDEL former; FT.ALIASADD alias docs")));
+    } finally {
+      move.signal("SIGCONT");
+    }
     assertEquals(await move.ended(), 0, move.err);
     assertNotMatch(move.err, /only the target has|holds the move up/);
     await writer[Symbol.asyncDispose]();

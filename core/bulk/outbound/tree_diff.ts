@@ -31,51 +31,64 @@ export interface Gap {
   readonly count: number;
 }
 
-interface Leaf {
-  /** The name of the leaf's page, or undefined if the leaf is the root. */
+/** A leaf, or all leaves of an inner page if neither that nor any of them was written. */
+interface Span {
+  /** The name of the page, or undefined if it is the root. */
   readonly name: string | undefined;
-  /** The rank of the leaf's first entry in the tree. */
+  /** The rank of the span's first entry in the tree. */
   readonly rank: number;
   readonly count: number;
-  readonly read: () => Page;
+  readonly leaves: () => Iterable<Page>;
 }
 
-function leavesOf({ root, page }: Stored, tree: 0 | 1): Leaf[] {
+/** Divides one version of a tree into spans. `untouched` caches, for both versions, which inner pages make one. */
+function spansOf(
+  { root, page }: Stored,
+  tree: 0 | 1,
+  isWritten: Versions["isWritten"],
+  untouched: Map<string, boolean>,
+): Span[] {
   const { id, roots } = decodeHead(root);
   const top = roots[tree].encoded();
-  const leaves: Leaf[] = [];
+  const read = (name: string | undefined, height: number): Page => {
+    if (name === undefined) return top;
+    const bytes = readWholePage(name, page);
+    if (bytes === undefined) throw new DamagedCollection("a page is missing");
+    return Page.decode(bytes, height);
+  };
+  const leafNames = (name: string) => read(name, 1).children().map(({ number }) => pageName(id, number));
+  const spans: Span[] = [];
   let rank = 0;
-  const visit = (name: string | undefined, { height, count }: Pick<Page, "height" | "count">) => {
-    const read = () => {
-      if (name === undefined) return top;
-      const bytes = readWholePage(name, page);
-      if (bytes === undefined) throw new DamagedCollection("a page is missing");
-      return Page.decode(bytes, height);
-    };
-    if (height > 0) {
-      return read().children().forEach((child): void => visit(pageName(id, child.number), child));
-    }
-    leaves.push({ name, rank, count, read });
+  const add = (name: string | undefined, count: number, leaves: Span["leaves"]) => {
+    spans.push({ name, rank, count, leaves });
     rank += count;
   };
+  const visit = (name: string | undefined, { height, count }: Pick<Page, "height" | "count">): void => {
+    if (height === 0) return add(name, count, () => [read(name, 0)]);
+    if (height === 1 && name !== undefined) {
+      if (!untouched.has(name)) untouched.set(name, !isWritten(name) && !leafNames(name).some(isWritten));
+      if (untouched.get(name)) {
+        return add(name, count, () => leafNames(name).values().map((leaf) => read(leaf, 0)));
+      }
+    }
+    for (const child of read(name, height).children()) visit(pageName(id, child.number), child);
+  };
   visit(undefined, top);
-  return leaves;
+  return spans;
 }
 
-const countOf = (leaves: readonly Leaf[]) => leaves.reduce((sum, { count }) => sum + count, 0);
+const countOf = (spans: readonly Span[]) => spans.reduce((sum, { count }) => sum + count, 0);
 
 export class TreeDiff {
-  readonly #old: readonly Leaf[];
-  readonly #now: readonly Leaf[];
-  /**
-   * The leaf pages that are the same in both versions of the B+tree, each with the rank that its first entry had in the
-   * old version.
-   */
-  readonly #shared = new Map<Leaf["name"], number>();
+  readonly #old: readonly Span[];
+  readonly #now: readonly Span[];
+  /** The spans that are the same in both versions, each with the rank that its first entry had in the old one. */
+  readonly #shared = new Map<Span["name"], number>();
 
   constructor({ old, now, isWritten }: Versions, tree: 0 | 1 = 0) {
-    this.#old = leavesOf(old, tree);
-    this.#now = leavesOf(now, tree);
+    const untouched = new Map<string, boolean>();
+    this.#old = spansOf(old, tree, isWritten, untouched);
+    this.#now = spansOf(now, tree, isWritten, untouched);
     const names = new Set(this.#now.map(({ name }) => name));
     for (const { name, rank } of this.#old) {
       if (name !== undefined && names.has(name) && !isWritten(name)) this.#shared.set(name, rank);
@@ -128,10 +141,10 @@ export class TreeDiff {
     return gaps;
   }
 
-  *#unshared(leaves: readonly Leaf[]): Generator<Entry, undefined> {
-    for (const { name, read } of leaves) {
+  *#unshared(spans: readonly Span[]): Generator<Entry, undefined> {
+    for (const { name, leaves } of spans) {
       if (this.#shared.has(name)) continue;
-      for (let i = 0, page = read(); i < page.length; i++) yield page.entryAt(i);
+      for (const page of leaves()) for (let i = 0; i < page.length; i++) yield page.entryAt(i);
     }
   }
 }

@@ -12,7 +12,7 @@ import { readKeys } from "./keys.ts";
 import type { SourceKey } from "../../bulk/source.ts";
 import { serverFacts } from "./layout.ts";
 import { FEATURES, named, OUTAGES, UnfitTarget } from "./target_errors.ts";
-import { awaitIndex, buildOf, type IndexWait } from "./target_indexes.ts";
+import { type AliasCall, aliasChanges, awaitIndex, buildOf, type IndexWait } from "./target_indexes.ts";
 import type { TargetNodes } from "./target_nodes.ts";
 import { TargetServer } from "./target_server.ts";
 import { keyName } from "../../bulk/key_list.ts";
@@ -323,9 +323,7 @@ export class RedisTarget implements Target, TargetReader, Disposable {
 
   async setIndexes(indexes: Catalog): Promise<boolean> {
     const only = (one: Catalog, other: Catalog) =>
-      one.filter((index) =>
-        !other.some(({ id, aliases }) => id === index.id && `${aliases}` === `${index.aliases}`)
-      );
+      one.filter((index) => !other.some(({ id }) => id === index.id));
     if (this.#indexes === undefined && this.options.replaces && this.options.db === undefined) {
       await this.#dropAllIndexes();
     }
@@ -333,11 +331,12 @@ export class RedisTarget implements Target, TargetReader, Disposable {
     const dropped = only(former, indexes);
     const created = only(indexes, former);
     this.#indexes = indexes;
-    if (dropped.length + created.length === 0) return false;
+    const aliasCalls = aliasChanges(former, indexes);
+    if (dropped.length + created.length + aliasCalls.length === 0) return false;
     // Indexes cover only database 0, so they fit only if that keeps its number.
     const { db = 0, endpoint: { database = 0 } } = this.options;
     if (db !== 0 || database !== 0) warnOfUnsavedIndexes(created, this.warn);
-    else await this.#replaceIndexes(dropped, created);
+    else await this.#replaceIndexes(dropped, created, aliasCalls);
     return true;
   }
 
@@ -351,10 +350,10 @@ export class RedisTarget implements Target, TargetReader, Disposable {
   }
 
   /**
-   * Drops and creates search indexes. A Redis without search still gets the keys, so its refusal is only a warning. A
+   * Drops and creates search indexes, and changes the aliases of others. A Redis without search still gets the keys, so its refusal is only a warning. A
    * refusal by a kv fails the export.
    */
-  async #replaceIndexes(dropped: Catalog, created: Catalog): Promise<void> {
+  async #replaceIndexes(dropped: Catalog, created: Catalog, aliasCalls: readonly AliasCall[]): Promise<void> {
     const redis = await this.#servers[0]!.controlIn(0);
     const call = async (args: Args): Promise<RedisError | undefined> => {
       try {
@@ -369,6 +368,13 @@ export class RedisTarget implements Target, TargetReader, Disposable {
     for (const { name } of [...dropped, ...created]) {
       await call(["ft.dropindex", name]);
       this.#createdIndexes.delete(name);
+    }
+    for (const { name, args } of aliasCalls.filter(({ name }) => this.#createdIndexes.has(name))) {
+      const refusal = await call(args);
+      if (refusal === undefined) continue;
+      const title = `an alias of the search index ${excerpt(name)}`;
+      if (this.#isKv) throw named(title, refusal);
+      this.warn(`${title} is not changed: ${refusal.message}`);
     }
     for (const index of created) {
       const title = `the search index ${excerpt(index.name)}`;

@@ -1,9 +1,11 @@
-/** Waits until the search indexes of an export's target have all documents, so that a search there need not wait. */
+/** Keeps the search indexes of an export's target ready: waits for their builds, and begins no needless one. */
 
 import type { RedisConnection } from "./connection.ts";
 import { RedisError } from "./error.ts";
 import { type Build, buildOfInfo } from "./indexes.ts";
 import { named } from "./target_errors.ts";
+import type { Args } from "../../keyspace/redis/command.ts";
+import type { Catalog } from "../../keyspace/redis/search/catalog.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { duration } from "../../platform/quantities.ts";
@@ -63,6 +65,28 @@ async function checkMemory(redis: IndexWait["redis"], name: string): Promise<voi
     if (!(error instanceof RedisError)) throw error;
     if (error.kind === "OOM") throw named(titleOf(name), error);
   }
+}
+
+/** A command on an alias of the index with this name. */
+export interface AliasCall {
+  readonly name: string;
+  readonly args: Args;
+}
+
+/** Returns the changes of aliases for the indexes that both catalogs define alike. Deletions come first. */
+export function aliasChanges(former: Catalog, present: Catalog): AliasCall[] {
+  const only = (one: Catalog, other: Catalog) =>
+    one.flatMap(({ id, name, aliases }) => {
+      const same = other.find((index) => index.id === id);
+      return aliases.filter((alias) => same?.aliases.includes(alias) === false).map((alias) => ({
+        name,
+        alias,
+      }));
+    });
+  return [
+    ...only(former, present).map(({ name, alias }) => ({ name, args: ["ft.aliasdel", alias] })),
+    ...only(present, former).map(({ name, alias }) => ({ name, args: ["ft.aliasupdate", alias, name] })),
+  ];
 }
 
 function titleOf(name: string): string {

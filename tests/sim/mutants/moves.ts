@@ -32,6 +32,12 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     "id !== ID_MIN",
     "each round copies the whole stream",
   ], [
+    "moves: a written leaf hides below an unwritten page",
+    "tree_diff.ts",
+    " && !leafNames(name).some(isWritten)",
+    "",
+    "the target lacks a change in place",
+  ], [
     "moves: a key with few, long members is not patched",
     "copier.ts",
     "this.#keyBytes >= PATCHED_BYTES_MIN || ",

@@ -64,6 +64,11 @@ const CASES: Record<string, readonly [TypedKey["type"], string, ...string[]]> = 
     "LSET k 1500 x",
     `LREM k 1 1000${VALUE}; LINSERT k AFTER 2000${VALUE} y; LINSERT k AFTER y z`,
   ],
+  "a change that leaves the parent of its leaf alone": [
+    "hash",
+    repeated(SIZE, (i) => `HSET k ${i} ${VALUE}`),
+    `HSET k 7 ${VALUE.toUpperCase()}`,
+  ],
   "a hash with few, long fields": [
     "hash",
     repeated(100, (i) => `HSET k ${i} ${VALUE.repeat(50)}`),

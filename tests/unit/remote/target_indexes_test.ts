@@ -3,12 +3,13 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { otherDefinitions } from "../../../core/bulk/definitions.ts";
 import type { Source } from "../../../core/bulk/source.ts";
+import { CatalogEntry } from "../../../core/keyspace/redis/search/catalog.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import type { Clock } from "../../../core/platform/ports.ts";
 import type { Endpoint } from "../../../core/remote/endpoint.ts";
 import { RedisError } from "../../../core/remote/redis/error.ts";
 import { indexOfInfo } from "../../../core/remote/redis/indexes.ts";
-import { awaitIndex } from "../../../core/remote/redis/target_indexes.ts";
+import { aliasChanges, awaitIndex } from "../../../core/remote/redis/target_indexes.ts";
 import { RedisCalls } from "../../../core/router/calls.ts";
 import { world } from "../router/world.ts";
 
@@ -46,6 +47,17 @@ Deno.test("a build that fails or stalls fails the export", async () => {
   );
   const failed = [...building(1), "Index Errors", ["background indexing status", "OOM failure"]];
   await assertRejects(() => wait([failed]), KvError, "docs has failed (OOM failure)");
+});
+
+Deno.test("an alias that moves costs no build", () => {
+  const index = (name: string, ...aliases: string[]) =>
+    new CatalogEntry([name, "SCHEMA", "t", "AS", "t", "TAG"], aliases);
+  const calls = aliasChanges([index("a"), index("b", "live", "kept"), index("gone", "old")], [
+    index("a", "live"),
+    index("b", "kept"),
+    index("new", "next"),
+  ]);
+  assertEquals(calls.map(({ args }) => args.join(" ")), ["ft.aliasdel live", "ft.aliasupdate live a"]);
 });
 
 Deno.test("an index equals what FT.INFO reports of it, and no other", async () => {
