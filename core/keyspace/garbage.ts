@@ -5,7 +5,7 @@
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import type { Value } from "./drafts.ts";
 import { type Garbage, type Row, RowType } from "./rows.ts";
-import { decodeHead, lacksId } from "./tree/collection.ts";
+import { decodeHead, type Head, lacksId } from "./tree/collection.ts";
 import { type Child, DamagedCollection, decodeUint, encodeUint, NUMBER_BYTES, Page } from "./tree/page.ts";
 import { ID_BYTES, pageName } from "./tree/names.ts";
 import { joinPieces, pieceNames, STUB_BYTES, stubIn } from "./tree/stub.ts";
@@ -25,10 +25,19 @@ const SUBTREE_BYTES = 1 + NUMBER_BYTES;
  * pages, or is too damaged to name them.
  */
 export function garbageOf(row: Pick<Row<Value>, "type" | "value">): Garbage | undefined {
+  const head = headWithPages(row);
+  return head && garbageFor(head.id, head.roots.flatMap((root) => root.children()));
+}
+
+/** Returns the ID in the names of a collection's pages. Undefined in the same cases as {@link garbageOf}. */
+export function pagesIdOf(row: Pick<Row<Value>, "type" | "value">): string | undefined {
+  return headWithPages(row)?.id;
+}
+
+function headWithPages(row: Pick<Row<Value>, "type" | "value">): Head | undefined {
   if (row.type === RowType.String || lacksId(row.value)) return undefined;
   const head = unlessDamaged(() => decodeHead(row.value));
-  if (head === undefined || head.id === "") return undefined;
-  return garbageFor(head.id, head.roots.flatMap((root) => root.children()));
+  return head?.id === "" ? undefined : head;
 }
 
 /**

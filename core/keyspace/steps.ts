@@ -20,8 +20,8 @@ export function finished<T>(result: T | Steps<T>): T {
   }
 }
 
-/** Applies `next` to a result that may take steps. It makes a generator only if `result` is one. */
-export function andThen<T, R>(result: T | Steps<T>, next: (value: T) => R): R | Steps<R> {
+/** Applies `next` to a result. Both may take steps. It makes a generator only if `result` is one. */
+export function andThen<T, R>(result: T | Steps<T>, next: (value: T) => R | Steps<R>): R | Steps<R> {
   return isSteps(result) ? stepsThen(result, next) : next(result);
 }
 
@@ -29,8 +29,9 @@ export function andThen<T, R>(result: T | Steps<T>, next: (value: T) => R): R | 
  * Runs the steps, and applies `next` to their result. It is not a closure, since V8 is slow to make a generator
  * function.
  */
-function* stepsThen<T, R>(steps: Steps<T>, next: (value: T) => R): Steps<R> {
-  return next(yield* steps);
+function* stepsThen<T, R>(steps: Steps<T>, next: (value: T) => R | Steps<R>): Steps<R> {
+  const result = next(yield* steps);
+  return isSteps(result) ? yield* result : result;
 }
 
 /** Collects the items into an array, one per step. */

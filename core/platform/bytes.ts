@@ -114,6 +114,26 @@ export function newBytes(length: number): Uint8Array {
   return new Uint8Array(slab, used - length, length);
 }
 
+/** Allocates 32-bit integers, which are 0, as {@link newBytes} does bytes. */
+export function newInts(length: number): Int32Array {
+  if (4 * length > SHARED_BYTES_MAX) return new Int32Array(length);
+  const at = alignedInSlab(4 * length);
+  return new Int32Array(slab, at, length);
+}
+
+/** Allocates doubles, which are 0, as {@link newBytes} does bytes. */
+export function newFloats(length: number): Float64Array {
+  if (8 * length > SHARED_BYTES_MAX) return new Float64Array(length);
+  const at = alignedInSlab(8 * length);
+  return new Float64Array(slab, at, length);
+}
+
+/** Takes bytes from the slab, which may be a new one afterwards. Returns their offset, a multiple of 8. */
+function alignedInSlab(bytes: number): number {
+  used = used + 7 & ~7;
+  return newBytes(bytes).byteOffset;
+}
+
 /** A copy of the bytes. The `slice` of a Buffer would be a view. */
 export function copyOf(bytes: Uint8Array): Uint8Array {
   const copy = newBytes(bytes.length);

@@ -95,6 +95,11 @@ export function countsReads(policy: string): boolean {
   return POLICIES.get(policy)?.order !== "lrm";
 }
 
+/** Whether keys are evicted by how often they are used. */
+export function countsFrequencies(policy: string): boolean {
+  return POLICIES.get(policy)?.order === "lfu";
+}
+
 /** When kv raises `maxmemory` so that data loaded from Redis fit, they take at most this share of the new limit. */
 const LOADED_SHARE = 0.9;
 /**

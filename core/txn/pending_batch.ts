@@ -16,6 +16,7 @@ import type { Claim, KeyAccess } from "./access.ts";
 import { readReply, writeOverflow } from "./execution/overflow.ts";
 import type { Batch, BatchWaiter, RunnableUnit } from "./batch.ts";
 import type { StagingHolders } from "./staged/holders.ts";
+import { FinishedRun } from "./staged/finished_run.ts";
 import { StagedRun } from "./staged/run.ts";
 import { messagesRow } from "./messages.ts";
 import { BatchPeeker } from "./peeks/batch_peeker.ts";
@@ -87,8 +88,7 @@ export class PendingBatch implements Waiting {
   /** Decides when the long unit's runs begin. It is false unless that unit is a MULTI without scripts. */
   #multiStart: MultiStart | false | undefined;
   /**
-   * The staged run of the batch's one unit, once that has turned out large. The batch then has no sliced run, and no
-   * pins.
+   * The staged run of the batch's one unit, once that has turned out large. The batch then has no sliced run.
    */
   #large: StagedRun | undefined;
   #largeSinceMs: number | undefined;
@@ -306,7 +306,7 @@ export class PendingBatch implements Waiting {
     const run = this.#sliced.advance();
     this.#activeMs = this.parts.clock.monotonicMs();
     if (run === undefined) return "waiting";
-    if (run.isLarge) return this.#enlarge(nowMs);
+    if (run.isLarge) return this.#enlarge(nowMs, FinishedRun.of(this.parts, run));
     if (run.memory.shortage !== undefined) return this.#foundNoRoom(run.memory.shortage, nowMs);
     if (run.misses.claims.some((claim) => this.parts.access.isBehindLarge(claim, nowMs))) {
       this.#reportProgress(nowMs);
@@ -369,26 +369,29 @@ export class PendingBatch implements Waiting {
       unit.keys.length > RECORD_ROWS_MAX;
   }
 
-  /** Passes the unit to a worker, as a large one. */
-  #enlarge(nowMs: number): PollOutcome {
+  /** Makes the unit large. It runs again in a worker, unless its `finished` run can be staged. */
+  #enlarge(nowMs: number, finished?: FinishedRun): PollOutcome {
     const { batch, priority, parts } = this;
     const hasId = batch.identity.clientId !== "";
     const replayer = this.#replayer();
     assert(isLong(batch), "a large unit is alone in its batch");
     const mayBeBrief = this.#sliced?.hasScanned === true && !this.#sliced.isAbandoned;
+    // The pins of a finished run defend its keys until it has their grants.
+    if (finished === undefined) parts.pins.release(this);
+    else this.#sliced!.keepPins();
     this.#dropSliced();
     this.#peeker?.close();
-    parts.pins.release(this);
     this.#large = new StagedRun(parts, parts.stagingHolders, {
       batch,
       priority,
       mayBeBrief,
+      releasePins: () => parts.pins.release(this),
       isSettled: () => hasId && parts.owner.appender.replyToRetry(batch.identity, this.#hash, replayer),
       stamp: (results) => hasId ? this.#stamp(this.#outcomeOf(results)) : undefined,
       replyRow: (value) => this.#replyRowOf(value),
       reply: (results) => this.#reply(this.#outcomeOf(results), results),
       fail: (error) => this.fail(error),
-    });
+    }, finished);
     return this.#pollLarge(this.#large, nowMs);
   }
 

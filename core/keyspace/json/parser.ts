@@ -1,6 +1,7 @@
 /** Checks a client's JSON text, and turns it into canonical text. It builds no values: it copies the bytes in one pass. */
 
 import { binaryFromText, bytesFromBinary, readBinary, writeBinary } from "../../platform/bytes.ts";
+import { TextMap } from "../../platform/text_map.ts";
 import { TEXT_BYTES_MAX } from "../../platform/limits.ts";
 import { type Context, Refusal } from "../context.ts";
 import type { Steps } from "../steps.ts";
@@ -203,7 +204,8 @@ class Parser {
   #dropDuplicates(start: number): void {
     this.#fuel.spend((this.length - start) >> 4);
     const members = itemsOf(readBinary(this.output, start, this.length));
-    const byName = new Map(members.map((member) => [nameOf(member), member]));
+    const byName = new TextMap<string>();
+    for (const member of members) byName.set(nameOf(member), member);
     if (byName.size === members.length) return;
     this.length = start;
     this.#write(`{${[...byName.values()].join(",")}}`);

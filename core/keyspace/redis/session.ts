@@ -56,6 +56,7 @@ export function openSession(context: Context, db: number, protocol: Protocol): S
     nowUs: context.nowUs,
     random: context.random,
     spend: context.spend,
+    expect: context.expect,
     spent: context.spent,
     publish: context.publish,
     notify: context.notify,

@@ -2,7 +2,10 @@
 
 import { RowType } from "../rows.ts";
 import { collected, type Steps } from "../steps.ts";
+import { LISTED_MAX } from "../tree/member_map.ts";
+import { PAGE_BYTES } from "../tree/page.ts";
 import { readAll, readAllTyped } from "./access.ts";
+import { checkElementBytes } from "./collection.ts";
 import type { Args, RedisCommand, Session } from "./command.ts";
 import { KeyRole, keysAt } from "./key_specs.ts";
 import { syntaxError } from "./errors.ts";
@@ -10,8 +13,16 @@ import { countedKeys } from "./multi_pop.ts";
 import { INT64_MAX, isInt64, parseCount, parseIntegerIn } from "./numbers.ts";
 import { Columns, RangeReply } from "./range_reply.ts";
 import { CommandError, type Reply } from "./reply.ts";
-import { difference, intersection, union } from "./members/algebra.ts";
+import {
+  difference,
+  intersection,
+  type Operation,
+  type Scoring,
+  smallestFirst,
+  union,
+} from "./members/algebra.ts";
 import { MemberMap } from "./members/collection.ts";
+import { MemberEntries, type MemberList } from "./members/member_list.ts";
 import { distinctRanks, randomMembers } from "./members/random.ts";
 import { scanMembers } from "./members/scan.ts";
 import { OptionCursor } from "./options.ts";
@@ -51,6 +62,7 @@ function setReply(names: string[]): Reply {
 function* sadd(session: Session, args: Args): Steps<Reply> {
   const set = open(session, args[1]!);
   const added = yield* set.setAll(asMembers(args.slice(2)));
+  if (set.hasManyPages) yield* set.writePages();
   if (added > 0) set.save("sadd");
   return added;
 }
@@ -58,6 +70,7 @@ function* sadd(session: Session, args: Args): Steps<Reply> {
 function* srem(session: Session, args: Args): Steps<Reply> {
   const set = open(session, args[1]!);
   const removed = yield* set.deleteAll(args.slice(2));
+  if (set.hasManyPages) yield* set.writePages();
   if (removed > 0) set.save("srem");
   return removed;
 }
@@ -96,11 +109,9 @@ function* spop(session: Session, args: Args): Steps<Reply> {
   const count = args.length === 3 ? parseCount(args[2]!) : 1;
   const set = open(session, args[1]!);
   const takesAll = count >= set.size;
-  const names = takesAll
-    ? yield* set.names()
-    : yield* collected(distinctRanks(session, set.size, count).values().map((rank) => set.at(rank).name));
+  const names = yield* (takesAll ? set.names() : set.takeAll(distinctRanks(session, set.size, count)));
   if (takesAll) set.clear();
-  else yield* set.deleteAll(names);
+  if (set.hasManyPages) yield* set.writePages();
   if (names.length > 0) set.save("spop");
   return args.length === 3 ? setReply(names) : names[0] ?? null;
 }
@@ -115,7 +126,26 @@ function* sintercard(session: Session, args: Args): Steps<Reply> {
     cursor.expect("limit", 1);
     limit = parseCount(cursor.next(), "ERR LIMIT can't be negative");
   }
-  return (yield* intersection(openAll(session, args.slice(2, 2 + count)), limit || Infinity)).length;
+  const sets = smallestFirst(openAll(session, args.slice(2, 2 + count)));
+  return (yield* intersection(session, sets, byPlace(sets), limit || Infinity)).length;
+}
+
+/** Scores each member by its first place in the sets, if they are read one after the other. */
+function byPlace(sets: readonly MemberMap[]): Scoring {
+  let total = 0;
+  const starts = sets.map(({ size }) => (total += size) - size);
+  return { first: (input, { rank }) => starts[input]! + rank, combine: (sofar) => sofar };
+}
+
+/** Returns the names of a result. A small one has the order of its inputs, as in Redis, whose small sets are lists. */
+function* namesOf(members: MemberList): Steps<string[]> {
+  const order = members.length <= LISTED_MAX ? yield* members.orderByScore() : undefined;
+  const names: string[] = [];
+  for (let i = 0; i < members.length; i++) {
+    const name = members.nameAt(order?.[i] ?? i);
+    if (names.push(name) % LISTED_MAX === 0 || name.length > PAGE_BYTES) yield;
+  }
+  return names;
 }
 
 const SET = { keys: [1, 1, 1], group: "set" } as const;
@@ -124,17 +154,24 @@ const READ_MANY = { ...SET, flags: ["readonly"] } as const;
 const REMOVE = { ...SET, flags: ["write", "fast"] } as const;
 
 /** A command that combines sets, and its variant that stores the result. */
-function combining(name: string, combine: (sets: readonly MemberMap[]) => Steps<string[]>): RedisCommand[] {
+function combining(name: string, operation: Operation): RedisCommand[] {
+  function combine(session: Session, keys: Args): Steps<MemberList> {
+    const sets = operation === intersection ? smallestFirst(openAll(session, keys)) : openAll(session, keys);
+    return operation(session, sets, byPlace(sets));
+  }
   function* store(session: Session, args: Args): Steps<Reply> {
     readAll(session, args.slice(1));
-    const names = yield* combine(openAll(session, args.slice(2)));
+    const members = yield* combine(session, args.slice(2));
     const result = MemberMap.replacing(session, args[1]!, RowType.Set);
-    yield* result.setAll(asMembers(names), true);
+    checkElementBytes(session, members.longestName);
+    if (members.length <= LISTED_MAX) yield* result.setAll(asMembers(yield* namesOf(members)), true);
+    else yield* result.fillHashed(yield* MemberEntries.of(members, "set"));
+    yield* result.writePages();
     result.save(`${name}store`);
-    return names.length;
+    return members.length;
   }
   function* reply(session: Session, args: Args): Steps<Reply> {
-    return setReply(yield* combine(openAll(session, args.slice(1))));
+    return setReply(yield* namesOf(yield* combine(session, args.slice(1))));
   }
   const all = { keys: [1, -1, 1], group: "set" } as const;
   return [

@@ -2,6 +2,7 @@
 
 import { readBinary } from "../../platform/bytes.ts";
 import { unlessPageMissing } from "../context.ts";
+import { keysOf, sortedOrder } from "../order.ts";
 import { isString, RowType } from "../rows.ts";
 import { collected, finished, type Steps } from "../steps.ts";
 import type { Entry } from "../tree/page.ts";
@@ -19,7 +20,6 @@ import { scoredOf } from "./zsets/encoding.ts";
 import { OptionCursor } from "./options.ts";
 import { Hash } from "./hashes/hash.ts";
 
-const SORTED_AT_ONCE = 2048;
 const COMPARISON_FUEL = 1 / 16;
 
 interface Options {
@@ -94,19 +94,6 @@ function compare<T>(a: T, b: T): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-/** A stable merge sort that can be paused. */
-function* mergeSorted<T>(items: readonly T[], order: (a: T, b: T) => number): Steps<T[]> {
-  if (items.length <= SORTED_AT_ONCE) return items.toSorted(order);
-  const left = yield* mergeSorted(items.slice(0, items.length >> 1), order);
-  const right = yield* mergeSorted(items.slice(items.length >> 1), order);
-  const merged: T[] = [];
-  for (let i = 0, j = 0; merged.length < items.length;) {
-    const isLeft = j === right.length || (i < left.length && order(left[i]!, right[j]!) <= 0);
-    if (merged.push(isLeft ? left[i++]! : right[j++]!) % SORTED_AT_ONCE === 0) yield;
-  }
-  return merged;
-}
-
 /**
  * Sorts the elements by their weights. Equal numbers are ordered by their elements. Equal texts keep their order, and a
  * missing one is the least.
@@ -120,16 +107,14 @@ function* sorted(
   const weights = by === undefined
     ? elements
     : yield* collected(elements.values().map((element) => lookUp(session, by, element)));
-  const keyOf = (weight: string | null) => !isAlpha ? scoreOf(weight) : weight === null ? "" : `+${weight}`;
-  const keyed = yield* collected(
-    elements.values().map((element, i) => ({ element, key: keyOf(weights[i] ?? null) })),
-  );
   const sign = isDescending ? -1 : 1;
-  const ordered = yield* mergeSorted(keyed, (a, b) => {
+  const scores = yield* collected(weights.values().map((weight) => isAlpha ? 0 : sign * scoreOf(weight)));
+  const texts = isAlpha ? weights.map((weight) => weight === null ? "" : `+${weight}`) : elements;
+  const order = yield* sortedOrder(session, keysOf(scores, (score) => score), (a, b) => {
     session.spend(COMPARISON_FUEL);
-    return sign * (compare(a.key, b.key) || (isAlpha ? 0 : compare(a.element, b.element)));
+    return sign * compare(texts[a]!, texts[b]!);
   });
-  return ordered.map(({ element }) => element);
+  return Array.from(order, (index) => elements[index]!);
 }
 
 /** Returns the key's elements that lie within LIMIT, in their final order. */

@@ -2,6 +2,7 @@
 
 import { assert } from "../../platform/assert.ts";
 import { encodedValue, isDraft, type Value } from "../drafts.ts";
+import type { Steps } from "../steps.ts";
 import { wholePageBytesMax } from "../thresholds.ts";
 import { newId, pageName } from "./names.ts";
 import { type Child, DamagedCollection, lacksValue, Page, PAGE_BYTES } from "./page.ts";
@@ -21,6 +22,8 @@ const PROBES_MAX = 2;
 const SCANNED_KEPT_MAX = 8;
 /** The most pages of a command that are found by a linear search of their list. For more, making a map is cheaper. */
 const LISTED_MAX = 16;
+/** The number of pages that one step writes. */
+export const WRITTEN_PER_STEP = 256;
 
 /** What a collection needs from its caller. All members but `read` mean the same as in a `Context`. */
 export interface PageSource {
@@ -28,6 +31,7 @@ export interface PageSource {
   read(name: string, upcoming?: () => Iterable<string>, isSkimmed?: boolean): Value | undefined;
   readonly pieceBytes?: number | undefined;
   spend(fuel: number): void;
+  expect?(fuel: number, rows: number): void;
   random(): number;
 }
 
@@ -212,16 +216,32 @@ export class Pages {
     return this.#held !== undefined || this.#dropped !== undefined;
   }
 
+  /** The number of pages that the command has kept or changed. */
+  get heldCount(): number {
+    return this.#held?.length ?? 0;
+  }
+
+  /** Hands the changed pages to `write` in steps, so that little is left for {@link save}, which must follow. */
+  *writeInSteps(write: PageWriter): Steps<void> {
+    for (const [i, held] of (this.#held ?? []).entries()) {
+      this.#write(held, write);
+      held.isChanged = false;
+      if ((i + 1) % WRITTEN_PER_STEP === 0) yield;
+    }
+  }
+
+  #write({ number, name, stored, page, isChanged }: Held, write: PageWriter): void {
+    if (!isChanged) return;
+    if (stored !== undefined && page instanceof PageDraft && page.isBackAt(stored)) return;
+    const former = this.#stubs?.get(number);
+    if (former !== undefined) { for (const piece of pieceNames(former)) write(piece, undefined, false); }
+    write(name, page && this.rowOf(page, write), this.#hasNewId);
+  }
+
   /** Hands the changed pages to `write`, and forgets all pages. Returns the subtrees that have been cut off, if any. */
   save(write: PageWriter): readonly Child[] | undefined {
     const dropped = this.#dropped;
-    for (const { number, name, stored, page, isChanged } of this.#held ?? []) {
-      if (!isChanged) continue;
-      if (stored !== undefined && page instanceof PageDraft && page.isBackAt(stored)) continue;
-      const former = this.#stubs?.get(number);
-      if (former !== undefined) { for (const piece of pieceNames(former)) write(piece, undefined, false); }
-      write(name, page && this.rowOf(page, write), this.#hasNewId);
-    }
+    for (const held of this.#held ?? []) this.#write(held, write);
     this.#held =
       this.#byNumber =
       this.#dropped =

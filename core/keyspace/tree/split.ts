@@ -1,7 +1,8 @@
-/** Where a page that has grown too long is cut. */
+/** Where a page that has grown too long is cut, and how its parts take its place. */
 
-import { firstWhere, Page, PAGE_BYTES } from "./page.ts";
+import { childEntry, type Entry, firstWhere, Page, PAGE_BYTES } from "./page.ts";
 import type { AnyPage } from "./page_draft.ts";
+import type { Pages } from "./pages.ts";
 
 /**
  * Where in a B+tree an insertion has overfilled a page. At the front or back, the split leaves a full page behind, as
@@ -24,6 +25,38 @@ export function split(grown: AnyPage, growth: Growth): Part[] {
   const cuts = growth === "middle" ? halve(page, 0, page.length) : fill(page, growth);
   if (cuts.length === 0) return [{ separator: "", page }];
   return [0, ...cuts].map((from, i) => partOf(page, from, cuts[i] ?? page.length));
+}
+
+/**
+ * Returns the pages that replace a changed page: none if it is empty, or several if it must be split. Undefined if it
+ * stays one page.
+ */
+export function partsOf(page: AnyPage, growth: Growth): readonly Part[] | undefined {
+  if (page.byteLength <= PAGE_BYTES) return page.length === 0 ? [] : undefined;
+  const parts = split(page, growth);
+  return parts.length === 1 ? undefined : parts;
+}
+
+/** Stores several parts, or none, in place of a child, which was `former`. Returns their entries for the page above. */
+export function storeParts(
+  pages: Pages,
+  above: AnyPage,
+  index: number,
+  parts: readonly Part[],
+  former: AnyPage,
+): Entry[] {
+  const { number } = above.childAt(index);
+  if (parts.length === 0) pages.delete(number);
+  // A part that equals the former page keeps its row, unwritten: it may be one long entry.
+  const same = parts.findIndex(({ page }) =>
+    page.byteLength === former.byteLength && page.encoded().equals(former.encoded())
+  );
+  return parts.map(({ separator, page }, i) => {
+    const inherits = i === Math.max(same, 0);
+    if (inherits && same < 0) pages.set(number, page);
+    const own = inherits ? number : pages.add(page);
+    return childEntry(i === 0 ? above.keyAt(index) : separator, page.count, own);
+  });
 }
 
 function halve(page: Page, from: number, to: number): number[] {
@@ -66,14 +99,17 @@ function partOf(page: Page, from: number, to: number): Part {
 export function beside(leaf: AnyPage, added: AnyPage, isBefore: boolean, growth: Growth): Part[] {
   const others = split(added, growth).map(({ page }) => page);
   const pages = (isBefore ? [...others, leaf] : [leaf, ...others]).map((page) => page.encoded());
-  return pages.map((page, i, all) => {
-    const before = all[i - 1];
-    if (before === undefined) return { separator: "", page };
-    const last = before.keyStartAt(before.length - 1);
-    const first = page.keyStartAt(0);
-    if (last !== first) return { separator: separatorOf(last, first), page };
-    return { separator: separatorOf(before.keyAt(before.length - 1), page.keyAt(0)), page };
-  });
+  return pages.map((page, i, all) => ({ separator: separatorBetween(all[i - 1], page), page }));
+}
+
+/** Returns the separator of a leaf, given the leaf before it, if any. It reads long keys only if their starts are equal. */
+export function separatorBetween(before: Page | undefined, leaf: Page): string {
+  if (before === undefined) return "";
+  const last = before.keyStartAt(before.length - 1);
+  const first = leaf.keyStartAt(0);
+  return last !== first
+    ? separatorOf(last, first)
+    : separatorOf(before.keyAt(before.length - 1), leaf.keyAt(0));
 }
 
 function separatorOf(last: string, first: string): string {

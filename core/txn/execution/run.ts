@@ -22,7 +22,7 @@ import { mayBeLarge, type RunMode } from "./run_mode.ts";
 import { Redirect, RunPlacement } from "./run_placement.ts";
 import { type Attempted, refused } from "./run_results.ts";
 import { type RunHooks, RunRows } from "./run_rows.ts";
-import { isHopeless, recordOverflow } from "./run_size.ts";
+import { isHopeless, RECORD_ROWS_MAX, recordOverflow } from "./run_size.ts";
 import type { SlotParts } from "../slot.ts";
 import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";
 
@@ -57,6 +57,8 @@ export class Run implements RunHooks {
   isFinished = false;
   /** Whether a unit was left not done because it is large. */
   isLarge = false;
+  /** The result of a sliced unit that is large, if it has run to its end all the same. Its effects are then kept. */
+  largeReply: Uint8Array | undefined;
   readonly #fuel: RunFuel;
   readonly #placement: RunPlacement;
   readonly #context: Context & { nowMs: number };
@@ -260,6 +262,15 @@ export class Run implements RunHooks {
     this.#checkedAt = Math.floor(spent + Math.min(left, this.memory.nextCheckFuel - ofUnit));
   }
 
+  /** Ends the current unit now if it is going to be large or long. This implements `Context.expect`. */
+  #expect(fuel: number, rows = 0): void {
+    const isTooMuch = rows > RECORD_ROWS_MAX || this.#fuel.wouldExceed(fuel);
+    if (isTooMuch && mayBeLarge(this.parts, this.#unit!)) throw TOO_MANY;
+    // A MULTI goes on after this command, and loses nothing if it is taken for long in vain. A pipeline would be cut.
+    const unit = this.#unit!;
+    if (unit.isLong === false) this.#fuel.expect(unit.isPlainMulti?.() ? 2 * fuel : fuel);
+  }
+
   checkSize(): void {
     if (isHopeless(this.rows.overlay, this.messages.publishedBytes)) throw TOO_LARGE;
   }
@@ -324,7 +335,9 @@ export class Run implements RunHooks {
     const { rows } = this;
     const overflow = this.#overflow(outcome instanceof Uint8Array ? outcome.length : 0);
     if (this.#isOverLimit(outcome, overflow) && mayBeLarge(this.parts, this.#unit!)) {
-      this.#rollBack();
+      const hasFinished = this.mode === "sliced" && outcome instanceof Uint8Array && rows.misses.length === 0;
+      if (hasFinished) this.largeReply = outcome;
+      else this.#rollBack();
       // It would reach the same limit when it comes alone, and hold up all clients once more.
       // One that has looked at a database may only need locks, which its run alone shows: see `LargeUnit.mayBeBrief`.
       return outcome instanceof Refusal && rows.scanned === undefined
@@ -502,6 +515,7 @@ export class Run implements RunHooks {
       nowUs: () => this.parts.microseconds.of(this.#unit!, this.#context.nowMs),
       random: () => (this.drawn[this.#index] ??= [])[this.#draws++] ??= random.number(),
       spend: (fuel, bytes) => this.spend(fuel, bytes),
+      expect: (fuel, rows) => this.#expect(fuel, rows),
       spent: () => this.#fuel.spent,
       publish: (channel, message, isSharded) => {
         checkChannel(this, channel);

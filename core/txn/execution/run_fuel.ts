@@ -84,6 +84,16 @@ export class RunFuel {
     throw tooMuchWork(this.#stepFuelMax, " in one step, such as one pcall or one command within a script");
   }
 
+  /** Whether the current unit would pass its limit with this much more fuel. */
+  wouldExceed(fuel: number): boolean {
+    return this.ofUnit + fuel > UNIT_FUEL_MAX;
+  }
+
+  /** Throws `TOO_LONG` if the current unit is not sliced, and would run for too long with this much more fuel. */
+  expect(fuel: number): void {
+    if (this.mode !== "sliced" && this.ofUnit + fuel > SHORT_FUEL_MAX) throw TOO_LONG;
+  }
+
   /**
    * Ends a step, at a point where the unit can pause. Returns whether it should pause now. Throws `TOO_LONG` if a unit
    * that is not sliced has run for too long.

@@ -33,6 +33,8 @@ export function recordOverflow(
     return `the command changes more than ${RECORD_ROWS_MAX} rows (keys and pages)`;
   }
   const excess = overlay.bytes + publishedBytes + replyBytes - RECORD_BYTES_MAX;
-  if (excess <= 0 || excess <= overflowBytes(parts, overlay, replyBytes)) return undefined;
+  if (excess <= 0 || excess <= overflowBytes(parts, overlay, replyBytes) + overlay.scratch().bytes) {
+    return undefined;
+  }
   return `the command's changes and reply exceed the limit of ${RECORD_BYTES_MAX} bytes`;
 }

@@ -3,7 +3,7 @@
  * starting, and on compiling its code anew, than a `DEL` of 100,000 keys takes.
  */
 
-import { type Effect, isCleanupSpace, isKeySpace, Space } from "../../keyspace/rows.ts";
+import { type Effect, isKeySpace } from "../../keyspace/rows.ts";
 import type { Steps } from "../../keyspace/steps.ts";
 import { assert } from "../../platform/assert.ts";
 import { KeyAccess } from "../access.ts";
@@ -11,6 +11,7 @@ import type { Batch, RunnableUnit } from "../batch.ts";
 import { Run } from "../execution/run.ts";
 import { ageOf } from "../pins.ts";
 import type { SlotParts } from "../slot.ts";
+import { inPartOrder } from "../worker/parts.ts";
 import type { KeyEvent } from "../worker/port.ts";
 import type { ErrorDetail } from "../../../proto/gen/kv/v1/kv.ts";
 
@@ -117,12 +118,11 @@ export class PieceRunner {
     }, { slot, epoch: 0, lsn: 0 });
     const { added, removed } = run.rows.overlay.change;
     const { own } = run.rows.overlay.split(slot);
-    const keys = own.filter(({ space }) => isKeySpace(space));
-    if (!this.areDisjoint) { for (const { key } of keys) this.#written.add(key); }
-    // This is the order of a worker's parts.
-    const pages = own.filter(({ space }) => space === Space.Pages);
-    const effects = [...pages, ...keys, ...own.filter(({ space }) => isCleanupSpace(space))];
-    assert(effects.length === own.length, "a piece writes only keys, pages and what is to be deleted");
-    return { kind: "done", effects, growth: added - removed };
+    if (!this.areDisjoint) {
+      for (const { space, key } of own) {
+        if (isKeySpace(space)) this.#written.add(key);
+      }
+    }
+    return { kind: "done", effects: inPartOrder(own), growth: added - removed };
   }
 }

@@ -1,26 +1,27 @@
 /** A large unit, from its wait for a worker to its commit record. See README.md. */
 
 import { writeLimitsOf } from "../execution/write_limits.ts";
-import { KEY_MISS } from "../../keyspace/lookups.ts";
 import type { Effect } from "../../keyspace/rows.ts";
 import type { Steps } from "../../keyspace/steps.ts";
 import { assert } from "../../platform/assert.ts";
 import { KvError } from "../../platform/errors.ts";
 import { SINGLE_SLOT } from "../../platform/limits.ts";
+import { countsFrequencies, NO_MAXMEMORY } from "../../ring/maxmemory.ts";
 import { FLOORS_LEVEL } from "../../ring/ring.ts";
 import type { Stamp } from "../../replication/appender.ts";
 import { asKvError, errorToDetail } from "../../rpc/errors.ts";
 import { splitReply } from "../execution/overflow.ts";
 import type { KeyAccess } from "../access.ts";
-import type { Batch, Pieces } from "../batch.ts";
+import type { Batch, Message, Pieces } from "../batch.ts";
 import { largeMessagesRow } from "../messages.ts";
 import { ageOf } from "../pins.ts";
 import { bytesOf, notDone, type SlotParts, STUCK_MS } from "../slot.ts";
 import type { PollOutcome } from "../waiters.ts";
 import { encodedParts } from "../worker/parts.ts";
-import type { Done, Query, Worker } from "../worker/port.ts";
+import { countEffective, type Done, type KeyEvent, type Query, type Worker } from "../worker/port.ts";
 import { mayLock } from "../worker/prefixes.ts";
 import { encodeQuestion } from "../worker/queries.ts";
+import type { FinishedRun } from "./finished_run.ts";
 import type { StagingHolder } from "./holder.ts";
 import type { StagingHolders } from "./holders.ts";
 import { PieceRunner } from "./piece_runner.ts";
@@ -65,6 +66,7 @@ export interface LargeBatch {
    * If so, this call also sends the reply.
    */
   isSettled(): boolean;
+  releasePins(): void;
   stamp(results: readonly CommandResult[]): Stamp | undefined;
   replyRow(value: Uint8Array): Effect;
   reply(results: readonly CommandResult[]): void;
@@ -87,10 +89,12 @@ export class StagedRun {
   #obstacle: KvError | undefined;
   #stalledSinceMs: number | undefined;
 
+  /** @param finished the unit's run, if that has finished in this turn. It is undefined once it is staged or dropped */
   constructor(
     private readonly parts: SlotParts & { readonly access: KeyAccess },
     private readonly holders: StagingHolders,
     private readonly pending: LargeBatch,
+    private finished?: FinishedRun,
   ) {}
 
   /** Takes the next step. The run is done when its reply is sent, or waits for the log. Throws KvError if nothing was done. */
@@ -123,8 +127,15 @@ export class StagedRun {
   close(): void {
     this.parts.largeQueue.leave(this.pending);
     this.#giveWorkerBack();
+    this.#dropFinished();
     this.#taken?.holder.end();
     this.#taken = undefined;
+  }
+
+  #dropFinished(): void {
+    this.pending.releasePins();
+    this.finished?.close();
+    this.finished = undefined;
   }
 
   #giveWorkerBack(): void {
@@ -138,7 +149,7 @@ export class StagedRun {
    */
   #isInTheWay(nowMs: number): boolean {
     const sinceMs = this.#stalledSinceMs ?? nowMs;
-    return this.#worker !== undefined &&
+    return (this.#worker ?? this.finished) !== undefined &&
       (this.#taken!.holder.recalledMs >= sinceMs || nowMs - sinceMs >= KEEPS_NAMES_MS);
   }
 
@@ -151,6 +162,10 @@ export class StagedRun {
     const { config } = this.parts;
     const { caller, units } = this.pending.batch;
     if (stuck !== undefined) yield* this.#probe(stuck);
+    if (this.finished !== undefined) {
+      if ((yield* this.#stageFinished(this.finished)) === "ended") return;
+      this.close();
+    }
     // Only in a single slot can ordinary runs read all keys at once.
     const pieces = config.msn === SINGLE_SLOT ? units[0]!.pieces?.(partSizeOf(config).partRows) : undefined;
     if (pieces !== undefined && mayLock(caller, pieces.prefix)) {
@@ -158,6 +173,29 @@ export class StagedRun {
       this.close();
     }
     yield* this.#runInWorker();
+  }
+
+  /** Locks the keys of a finished run, and stages its effects unless one has changed meanwhile. */
+  *#stageFinished(finished: FinishedRun): Steps<"ended" | "needs-worker"> {
+    const { parts: { clock, owner: { slot } }, holders, pending } = this;
+    // The units that have the holder numbers may wait for this one's pins.
+    if (holders.free() === undefined) return "needs-worker";
+    const isGrounded = finished.isGrounded();
+    const { holder, queries } = yield* this.#admit(false);
+    yield* this.#settled(queries.ask(finished.lock(pending.batch.caller)));
+    pending.releasePins();
+    if (!(yield* this.#settled(isGrounded)) || !finished.isCurrent) return "needs-worker";
+    const { effects, growth, messages } = finished.take();
+    const bytes = effects.reduce((sum, effect) => sum + bytesOf(effect), 0);
+    const slots = new Map(effects.length === 0 ? [] : [[slot, { bytes, growth }]]);
+    checkRoom(holder, slots);
+    for (const part of encodedParts(effects, slot, partSizeOf(this.parts.config))) {
+      yield* this.#untilStageable(holder);
+      holder.staged.stage(slot, part, growsNothing(slots));
+      yield* this.#settled(clock.nextSlice());
+    }
+    yield* this.#concludeRuns(holder, slots, finished.reply, messages);
+    return "ended";
   }
 
   /** Stages the effects of each piece as soon as it has run, and commits them together. */
@@ -185,13 +223,22 @@ export class StagedRun {
       }
       yield* this.#settled(clock.nextSlice());
     }
-    const reply = pieces.join(runner.results);
+    yield* this.#concludeRuns(holder, slots, pieces.join(runner.results), runner.events);
+    return "ended";
+  }
+
+  /** Concludes a unit that has run on the event loop, once all its effects are staged. */
+  *#concludeRuns(
+    holder: StagingHolder,
+    slots: Done["slots"],
+    reply: Uint8Array,
+    messages: readonly (Message | KeyEvent)[],
+  ): Steps<void> {
     const result = new LargeResult(reply.length);
     result.add({ kind: "reply", bytes: reply });
-    result.add({ kind: "messages", messages: runner.events });
-    const messageCount = runner.events.filter(({ kind }) => kind !== KEY_MISS).length;
+    result.add({ kind: "messages", messages });
+    const messageCount = countEffective(messages);
     yield* this.#conclude(holder, { slots, replyBytes: reply.length, messageCount }, result);
-    return "ended";
   }
 
   *#runInWorker(): Steps<void> {
@@ -205,6 +252,7 @@ export class StagedRun {
       isReadOnly: kind === "read",
       following: ring?.following,
       mayBeBrief: pending.mayBeBrief,
+      countsFrequencies: countsFrequencies((ring?.maxmemory ?? NO_MAXMEMORY).policy),
       takesFloors: (ring?.level ?? 0) >= FLOORS_LEVEL,
       config: { ...writeLimitsOf(this.parts), msn: config.msn, hash: config.hash },
       ...partSizeOf(config),

@@ -18,6 +18,14 @@ export function isLargeWork({ largeRows }: Setting, rows: number, fuel: number):
   return rows > largeRows || fuel > 128 * largeRows;
 }
 
+/**
+ * The most rows of a finished run that is staged, and not repeated in a worker. By default that is any which a run may
+ * write. With the lowest values of `largeRows`, units of a few rows still go this way, and others to a worker.
+ */
+export function finishedRowsMax({ largeRows }: Setting): number {
+  return largeRows + 4;
+}
+
 /** Whether a unit is large if it flushes this many keys. */
 export function isLargeFlush({ largeRows }: Setting, keys: number): boolean {
   return keys > largeRows >> 2;

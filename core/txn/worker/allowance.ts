@@ -52,14 +52,20 @@ export class Allowance {
 
   #require(neededBytes: () => number): void {
     if (neededBytes() <= this.grantedBytes) return;
+    // Collecting costs more than asking, so it is left to V8 while the budget has room for the garbage too.
+    if (this.#grow(neededBytes(), false)) return;
     for (const generation of ["young", "all"] as const) {
       this.heap.collect(generation);
       if (GROWTH.least * neededBytes() <= this.grantedBytes) return;
     }
-    const bytes = neededBytes();
+    if (!this.#grow(neededBytes(), true)) throw new Refusal("too-large", NO_ROOM, "out-of-memory");
+  }
+
+  /** Asks the node for more memory, and returns whether it has granted enough. */
+  #grow(bytes: number, mayWait: boolean): boolean {
     const leastBytes = Math.ceil(GROWTH.least * bytes);
-    this.grantedBytes = this.ask("memory", leastBytes, Math.ceil(GROWTH.wanted * bytes));
-    if (this.grantedBytes < leastBytes) throw new Refusal("too-large", NO_ROOM, "out-of-memory");
+    this.grantedBytes = this.ask("memory", leastBytes, Math.ceil(GROWTH.wanted * bytes), mayWait);
+    return this.grantedBytes >= leastBytes;
   }
 }
 

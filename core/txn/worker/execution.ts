@@ -3,7 +3,6 @@
 import { UserRights } from "../../acl/rights.ts";
 import { Abort, type Context, Refusal } from "../../keyspace/context.ts";
 import type { Value } from "../../keyspace/drafts.ts";
-import { KEY_MISS } from "../../keyspace/lookups.ts";
 import { ScriptMissing } from "../../keyspace/redis/command.ts";
 import { type Effect, isCleanupSpace, isKeySpace } from "../../keyspace/rows.ts";
 import { finished } from "../../keyspace/steps.ts";
@@ -15,7 +14,7 @@ import { bytesOfMessage } from "../messages.ts";
 import type { Allowance } from "./allowance.ts";
 import { ROW_OVERHEAD_BYTES } from "./key_cache.ts";
 import { encodedParts, inParts } from "./parts.ts";
-import type { KeyEvent, Output } from "./port.ts";
+import { countEffective, type KeyEvent, type Output } from "./port.ts";
 import type { Ask, Conclusion, Parse, Task } from "./protocol.ts";
 import { LargeRows, type SlotEffects } from "./rows.ts";
 import { ResultBlocks } from "./spool.ts";
@@ -120,7 +119,7 @@ export class Execution {
     const slots = new Map(
       this.#written.entries().map(([slot, { bytes, growth }]) => [slot, { bytes, growth }]),
     );
-    const messageCount = this.#messages.filter((each) => "channel" in each || each.kind !== KEY_MISS).length;
+    const messageCount = countEffective(this.#messages);
     return { kind: "done", slots, replyBytes: this.#replyBytes(), messageCount };
   }
 
@@ -134,8 +133,11 @@ export class Execution {
     const stored = new StoredRows(this.task, ask, this.caller, unit.keys, this.hold);
     const rows = new LargeRows(this.task, stored, this);
     this.#rest = finished(unit.run(this.#contextOf(rows), this.caller, this.#spool));
+    rows.dropScratch();
     this.#written = rows.effects;
-    if (unit.onlyInspects?.() !== true) stored.reportUses(rows.usedKeys());
+    if (unit.onlyInspects?.() !== true) {
+      stored.reportUses(rows.usedKeys(this.task.countsFrequencies === true));
+    }
   }
 
   /**

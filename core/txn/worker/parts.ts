@@ -1,12 +1,21 @@
 /** Cuts what a large unit has made into parts, each of which fits into a record. */
 
 import { encodedEffect, type Value } from "../../keyspace/drafts.ts";
-import type { Effect } from "../../keyspace/rows.ts";
+import { type Effect, isCleanupSpace, isKeySpace, Space } from "../../keyspace/rows.ts";
+import { assert } from "../../platform/assert.ts";
 import { bytesOf, toForeignRow } from "../slot.ts";
 import type { LargeUnit } from "./port.ts";
 import { Outbox } from "../../../proto/gen/kv/v1/txn.ts";
 
 type PartSize = Pick<LargeUnit, "partRows" | "partBytes">;
+
+/** Orders the effects of a run on the event loop as those of a worker's parts: pages, keys, and what is to be deleted. */
+export function inPartOrder(effects: readonly Effect[]): Effect[] {
+  const kinds = [(space: number) => space === Space.Pages, isKeySpace, isCleanupSpace];
+  const ordered = kinds.flatMap((isOfKind) => effects.filter(({ space }) => isOfKind(space)));
+  assert(ordered.length === effects.length, "a unit writes only keys, pages and what is to be deleted");
+  return ordered;
+}
 
 /** Splits the effects on one slot into parts, and yields each as an encoded `Outbox` without a position. */
 export function* encodedParts(

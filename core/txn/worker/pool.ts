@@ -215,7 +215,8 @@ class PooledWorker {
         return isSteps(count) ? new Pacer(clock, SLICE_MS).run(count) : count;
       },
       wants: (kind) => source.subscribers.wants(kind),
-      memory: (neededBytes, wantedBytes) => this.#reservation!.grow(neededBytes, wantedBytes),
+      memory: (neededBytes, wantedBytes, mayWait) =>
+        this.#reservation!.grow(neededBytes, wantedBytes, mayWait),
       query: async (queries) => {
         const sentMs = clock.wallMs();
         const answers = await Promise.all(queries.map((query) => source.query(query)));

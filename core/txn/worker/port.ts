@@ -1,5 +1,6 @@
 /** What runs a large unit, and what it needs of the unit's holder. */
 
+import { KEY_MISS } from "../../keyspace/lookups.ts";
 import type { RowName } from "../../keyspace/rows.ts";
 import type { KeyLayout } from "../../platform/limits.ts";
 import type { Caller } from "../../platform/ports.ts";
@@ -22,6 +23,8 @@ export interface LargeUnit {
    * for all those keys, and be short enough to run without a thread.
    */
   readonly mayBeBrief?: boolean | undefined;
+  /** Whether eviction goes by how often keys are used. A write alone does not raise that count. */
+  readonly countsFrequencies?: boolean | undefined;
   readonly config: WriteLimits & KeyLayout;
   /**
    * The most rows in one part of the effects. A part also ends at `partBytes`, which is the size of the reply's chunks
@@ -117,4 +120,9 @@ export interface Workers {
   /** Takes a free worker, or returns undefined while all are taken. */
   take(): Worker | undefined;
   close(): void;
+}
+
+/** Counts the messages that need a record. A `keymiss` notification is no effect, so it needs none. */
+export function countEffective(messages: readonly (Message | KeyEvent)[]): number {
+  return messages.filter((each) => "channel" in each || each.kind !== KEY_MISS).length;
 }

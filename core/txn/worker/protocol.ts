@@ -35,9 +35,9 @@ export interface Requests {
   wants(kind: string): boolean;
   /**
    * Asks the node to raise the run's memory reservation to `wantedBytes`, or at least to `neededBytes`. Returns the
-   * reservation's size, which is unchanged if the budget has no room.
+   * reservation's size, which is unchanged if the budget has no room. With `mayWait` the node waits briefly for room.
    */
-  memory(neededBytes: number, wantedBytes: number): number;
+  memory(neededBytes: number, wantedBytes: number, mayWait: boolean): number;
 }
 
 export type Ask = <K extends keyof Requests>(

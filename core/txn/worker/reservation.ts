@@ -59,13 +59,15 @@ export class Reservation {
   }
 
   /**
-   * Raises the memory that a run may hold to `wantedBytes`, or at least to `neededBytes`, waiting briefly for room in
-   * the budget. Returns the amount that it may hold afterwards.
+   * Raises the memory that a run may hold to `wantedBytes`, or at least to `neededBytes`. With `mayWait` it waits briefly
+   * for room in the budget. Returns the amount that it may hold afterwards.
    */
-  async grow(neededBytes: number, wantedBytes: number): Promise<number> {
+  async grow(neededBytes: number, wantedBytes: number, mayWait: boolean): Promise<number> {
+    // A run that does not wait has not collected its garbage. For that it must not take what another run may need.
+    const sparedBytes = scaled(SPARED_BYTES, this.guard) + (mayWait ? 0 : wantedBytes);
     const mayFit = neededBytes < this.guard.budgetBytes;
     for (let waitedMs = 0; mayFit && !this.#isReleased; waitedMs += POLL_MS) {
-      if (this.#tryToGrow(neededBytes, wantedBytes) || waitedMs >= WAIT_MS) break;
+      if (this.#tryToGrow(neededBytes, wantedBytes, sparedBytes) || !mayWait || waitedMs >= WAIT_MS) break;
       await this.clock.sleep(POLL_MS);
     }
     return this.#grantedBytes;
@@ -76,8 +78,7 @@ export class Reservation {
     this.guard.release(THREAD_BYTES + this.#grantedBytes);
   }
 
-  #tryToGrow(neededBytes: number, wantedBytes: number): boolean {
-    const sparedBytes = scaled(SPARED_BYTES, this.guard);
+  #tryToGrow(neededBytes: number, wantedBytes: number, sparedBytes: number): boolean {
     const extraBytes = sparedBytes - this.#grantedBytes;
     const reservedBytes = this.guard.reserve(neededBytes + extraBytes, wantedBytes + extraBytes);
     if (reservedBytes === 0) return false;

@@ -18,6 +18,7 @@ import type { KeyLayout } from "../../platform/limits.ts";
 import type { Caller } from "../../platform/ports.ts";
 import { slotOfKey } from "../../ring/keys.ts";
 import { checkRight, isValid } from "../execution/key_checks.ts";
+import { NewIds } from "../execution/scratch_pages.ts";
 import { bytesOf, mayGrow } from "../slot.ts";
 import { type FoundRow, type RowPart, UnitRows } from "../unit_rows.ts";
 import { type FlushedWrites, LargeDatabases } from "./databases.ts";
@@ -72,6 +73,7 @@ export class LargeRows extends UnitRows implements FlushedWrites {
   readonly #lastSlot: { key: string | undefined; slot: number } = { key: undefined, slot: 0 };
   /** The written rows whose values are drafts, which are not encoded yet. */
   readonly #drafts: { effects: SlotEffects["effects"]; name: string }[] = [];
+  #newIds: NewIds | undefined;
 
   constructor(
     task: Pick<Task, "config" | "following" | "takesFloors" | "memoryBytesMax">,
@@ -117,6 +119,34 @@ export class LargeRows extends UnitRows implements FlushedWrites {
     return written === undefined ? this.stored.page(slot, page, upcoming) : written.row?.value;
   }
 
+  override writePage(
+    space: number,
+    key: string,
+    page: string,
+    value: Value | undefined,
+    hasNewId = false,
+  ): void {
+    if (hasNewId) (this.#newIds ??= new NewIds()).note(page);
+    super.writePage(space, key, page, value);
+  }
+
+  /** Takes the scratch pages and their garbage rows out of the effects. Call it when the run has ended. */
+  dropScratch(): void {
+    for (const written of this.#newIds === undefined ? [] : this.effects.values()) {
+      const { pages, effects, deletedFirst } = written;
+      const isScratch = this.#newIds!.scratchAmong([...pages.values(), ...effects.values(), ...deletedFirst]);
+      if (isScratch === undefined) continue;
+      for (const rows of [pages, effects]) {
+        for (const [name, effect] of rows) {
+          if (!isScratch(effect)) continue;
+          rows.delete(name);
+          written.bytes -= bytesOf(effect);
+          if (mayGrow(effect)) written.growth -= sizeOf(effect);
+        }
+      }
+    }
+  }
+
   protected reading(space: number, key: string): ClockReading {
     const slot = this.slotOf(key);
     if (isValid(key)) {
@@ -150,12 +180,15 @@ export class LargeRows extends UnitRows implements FlushedWrites {
     return this.stored.use(this.slotOf(key), this.#nameOf(space, key));
   }
 
-  /** The keys that the run has used, without those that it has deleted. */
-  *usedKeys(): Generator<UsedKey> {
+  /**
+   * The keys whose owners must be told that the run has used them. A write resets a key's idle time by itself, so
+   * written keys are among them only if frequencies count.
+   */
+  *usedKeys(countsFrequencies: boolean): Generator<UsedKey> {
     for (const { name } of this.stored.usedKeys()) {
       const written = this.#effect(this.slotOf(keyOfName(name)), name);
-      const isDeleted = written !== undefined && written.row === undefined;
-      if (!isDeleted && !this.uses?.has(name)) yield { name, use: undefined };
+      const isTold = written === undefined || (countsFrequencies && written.row !== undefined);
+      if (isTold && !this.uses?.has(name)) yield { name, use: undefined };
     }
     for (const [name, use] of this.uses ?? []) yield { name, use };
   }

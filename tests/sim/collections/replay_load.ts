@@ -1,5 +1,5 @@
 /**
- * Collections of one type that are filled, shrunk, renamed, copied and deleted. Each transaction also appends its number to a
+ * Collections of one type that are filled, shrunk, combined, renamed, copied and deleted. Each transaction also appends its number to a
  * journal. That reveals the serial order, of those without a reply too, and a replay in that order must explain all replies.
  */
 
@@ -13,7 +13,7 @@ import type { Calls } from "../transactions/calls.ts";
 import type { Surroundings } from "../transactions/surroundings.ts";
 import type { SeededRandom } from "../world/random.ts";
 import { arrayOf, type Command, idOf, memberOf, multi, type Outcome, script } from "./commands.ts";
-import { TYPE_COMMANDS, type TypeCommands } from "./types.ts";
+import { OPERATIONS, TYPE_COMMANDS, type TypeCommands } from "./types.ts";
 
 /** The numbers of each key's members, in the order of their insertion. */
 type Model = Map<string, readonly number[]>;
@@ -67,6 +67,7 @@ export class ReplayLoad {
     const steps = [
       this.#change(key, other, random),
       ...random.chance(0.3) ? [this.#change(other, key, random)] : [],
+      ...this.#commands.combine !== undefined && random.chance(0.4) ? this.#combine(key, other, random) : [],
     ];
     const read = random.pick([key, other]);
     await this.#run(by, [...steps, random.chance(0.3) ? this.#read(read) : this.#count(read)]);
@@ -163,6 +164,45 @@ export class ReplayLoad {
     }
   }
 
+  /**
+   * Adds many members, and stores what an operation makes of both keys: in the first, or in a scratch key, which is
+   * thinned out, counted and deleted.
+   */
+  #combine(key: string, other: string, random: SeededRandom): Step[] {
+    const operation = random.pick(OPERATIONS);
+    const scratch = `${this.#journal}-scratch`;
+    const to = random.pick([key, scratch]);
+    const replay = (model: Model) => {
+      const [a, b] = [key, other].map((each) => new Set(model.get(each))) as [Set<number>, Set<number>];
+      const result = operation === "UNION"
+        ? a.union(b)
+        : operation === "INTER"
+        ? a.intersection(b)
+        : a.difference(b);
+      setMembers(model, to, [...result]);
+      return `${result.size}`;
+    };
+    const stored = [
+      this.#add(random.pick([key, other]), random.pick([20, 60])),
+      { commands: [this.#commands.combine!(operation, to, key, other)], replay, found: String },
+    ];
+    this.around.count(`collections combined into ${to === scratch ? "a scratch key" : "an input"}`);
+    const thin = this.#commands.thin!(to);
+    // Which members a pop takes cannot be replayed, so only a scratch key is popped.
+    if (to !== scratch && "count" in thin) return stored;
+    const thinned: Step = {
+      commands: [thin.command],
+      replay: (model) =>
+        setMembers(
+          model,
+          to,
+          (model.get(to) ?? []).filter((id, i) => "count" in thin ? i >= thin.count : !thin.isGone(id)),
+        ),
+    };
+    const deleted: Step = { commands: [["DEL", scratch]], replay: (model) => void model.delete(scratch) };
+    return [...stored, thinned, this.#count(to), ...to === scratch ? [deleted] : []];
+  }
+
   #add(key: string, count: number): Step {
     const ids = Array.from({ length: count }, () => ++this.#members);
     return {
@@ -174,14 +214,13 @@ export class ReplayLoad {
   #shrink(key: string, random: SeededRandom): Step {
     if (this.#commands.shrink === undefined) return this.#add(key, 1);
     const keep = random.pick([1, 4, 12]);
-    const ids = random.sample(8, 24).map((back) => Math.abs(this.#members - back));
+    const ids = random.sample(random.pick([8, 20]), 24).map((back) => Math.abs(this.#members - back));
     const replay = (model: Model) => {
       const before = model.get(key) ?? [];
       const after = this.#commands.isSequence
         ? before.slice(-keep)
         : before.filter((id) => !ids.includes(id));
-      if (after.length > 0) model.set(key, after);
-      else model.delete(key);
+      setMembers(model, key, after);
     };
     return {
       commands: [this.#commands.shrink(key, keep, ids.map((id) => memberOf(id, this.shape.memberBytes)))],
@@ -235,6 +274,12 @@ export class ReplayLoad {
     }
     this.around.count(`collection ended by ${end}`);
   }
+}
+
+/** A collection without members does not exist. */
+function setMembers(model: Model, key: string, ids: readonly number[]): void {
+  if (ids.length > 0) model.set(key, ids);
+  else model.delete(key);
 }
 
 /** RENAME or COPY. Without its source it does nothing. */

@@ -14,7 +14,14 @@ export interface TypeCommands {
   read(key: string): Command;
   /** The members in the reply to {@link read}. */
   members(reply: unknown): unknown[];
+  /** Stores the union, intersection or difference of two keys. */
+  combine?(operation: Operation, to: string, a: string, b: string): Command;
+  /** Removes many members at once: up to `count` of them, or those that `isGone` names. */
+  thin?(key: string): { command: Command; count: number } | { command: Command; isGone(id: number): boolean };
 }
+
+export const OPERATIONS = ["UNION", "INTER", "DIFF"] as const;
+type Operation = typeof OPERATIONS[number];
 
 function jsonMatches(reply: unknown): unknown[] {
   return arrayOf(JSON.parse(`${reply ?? "[]"}`));
@@ -53,6 +60,8 @@ export const TYPE_COMMANDS: Readonly<Record<CollectionType, TypeCommands>> = {
     count: (key) => ["SCARD", key],
     read: (key) => ["SMEMBERS", key],
     members: arrayOf,
+    combine: (operation, to, a, b) => [`S${operation}STORE`, to, a, b],
+    thin: (key) => ({ command: ["SPOP", key, "20"], count: 20 }),
   },
   zset: {
     isSequence: false,
@@ -61,6 +70,16 @@ export const TYPE_COMMANDS: Readonly<Record<CollectionType, TypeCommands>> = {
     count: (key) => ["ZCARD", key],
     read: (key) => ["ZRANGE", key, "0", "-1"],
     members: arrayOf,
+    combine: (
+      operation,
+      to,
+      a,
+      b,
+    ) => [`Z${operation}STORE`, to, "2", a, b, ...operation === "DIFF" ? [] : ["AGGREGATE", "MIN"]],
+    thin: (key) => ({
+      command: ["ZREMRANGEBYSCORE", key, "2", "3"],
+      isGone: (id) => id % 7 === 2 || id % 7 === 3,
+    }),
   },
   stream: {
     isSequence: true,

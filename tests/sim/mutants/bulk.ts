@@ -19,4 +19,90 @@ const OF_LUA = mutantsOf("core/lua", { test: "tests/unit/lua/patches_test.ts" },
   ],
 ]);
 
-export const BULK_MUTANTS: readonly Mutant[] = [...OF_LUA];
+const OF_ALGEBRA = mutantsOf("core/keyspace/redis", {
+  test: "tests/unit/keyspace/bulk_test.ts",
+  filter: "algebra: sorted sets combine",
+}, [
+  [
+    "a union sums its inputs in any order",
+    "members/algebra.ts",
+    "a.input - b.input",
+    "b.input - a.input",
+    "sums of doubles differ from Redis'",
+  ],
+  [
+    "members with one hash count as equal",
+    "members/member_list.ts",
+    "  const aLength = a.nameEnd - a.nameAt;\n",
+    "  if (a.order === b.order) return 0;\n  const aLength = a.nameEnd - a.nameAt;\n",
+    "an intersection has members that an input lacks",
+  ],
+  [
+    "a stored result loses the sign of zero",
+    "zsets/encoding.ts",
+    "into[at++] = byteAt(NEGATIVE_ZERO, 0)",
+    "into[at++] = 0",
+    "a score of -0 reads as 0",
+  ],
+]);
+
+const OF_CHANGES = mutantsOf("core/keyspace", {
+  test: "tests/unit/keyspace/bulk_test.ts",
+  filter: "a hash and a set change as their twins do",
+}, [
+  [
+    "the first of equal bulk changes counts",
+    "tree/tree.ts",
+    "done === order.length || changes[order[done]!]!.key !== change.key",
+    "done === 1 || changes[order[done - 2]!]!.key !== change.key",
+    "HSET keeps the wrong value",
+  ],
+  [
+    "a bulk change forgets what belongs into a long leaf",
+    "tree/bulk.ts",
+    "this.deferred.push(...this.changes.slice(from, to));",
+    "",
+    "members are lost",
+  ],
+  [
+    "a bulk HDEL leaves the fields' deadlines",
+    "redis/hashes/hash.ts",
+    "this.hasTtls ? this.#deleteAllWithTtls(fields) : super.deleteAll(fields)",
+    "super.deleteAll(fields)",
+    "a new field inherits a TTL",
+  ],
+]);
+
+const OF_SCRATCH = mutantsOf("core/txn", {
+  test: "tests/unit/txn/scratch_pages_test.ts",
+  filter: "those of a collection that lives on",
+}, [
+  [
+    "the pieces of a live page count as scratch",
+    "execution/scratch_pages.ts",
+    "scratch.delete(stub.id)",
+    "void stub",
+    "a long member is lost",
+  ],
+]);
+
+const OF_FINISHED_RUNS = mutantsOf("core/txn", {
+  test: "tests/unit/txn/finished_run_test.ts",
+  filter: "it is dropped if a key changes",
+}, [
+  [
+    "a finished run is staged although a key has changed",
+    "staged/run.ts",
+    " || !finished.isCurrent",
+    "",
+    "an update is lost",
+  ],
+]);
+
+export const BULK_MUTANTS: readonly Mutant[] = [
+  ...OF_LUA,
+  ...OF_ALGEBRA,
+  ...OF_CHANGES,
+  ...OF_SCRATCH,
+  ...OF_FINISHED_RUNS,
+];

@@ -95,7 +95,7 @@ export const ROW_MUTANTS: readonly Mutant[] = [
     [
       "a worker does not report the keys that it has used",
       "worker/execution.ts",
-      "stored.reportUses(rows.usedKeys());",
+      "stored.reportUses(rows.usedKeys(this.task.countsFrequencies === true));",
       ";",
       "a key that only large commands read is evicted first",
     ],

@@ -49,26 +49,32 @@ Deno.test("workers: two runs share the budget, leave room for small commands, an
   const first = new Reservation(guard, clock);
   const second = new Reservation(guard, clock);
   const startBytes = second.grant.grantedBytes;
-  assert(await first.grow(700 * MIB, 2000 * MIB) >= 700 * MIB);
-  assertEquals(await second.grow(700 * MIB, 700 * MIB), startBytes);
+  // Garbage is no reason to take more than stays free.
+  assertEquals(await first.grow(700 * MIB, 700 * MIB, false), startBytes);
+  assertEquals(await first.grow(300 * MIB, 300 * MIB, false), 300 * MIB);
+  assert(await first.grow(700 * MIB, 2000 * MIB, true) >= 700 * MIB);
+  assertEquals(await second.grow(700 * MIB, 700 * MIB, true), startBytes);
   assertEquals([guard.hasRoom(32 * MIB), hasRoomForThread(guard)], [true, false]);
   first.release();
-  assertEquals([await second.grow(700 * MIB, 700 * MIB), second.isWorthKeeping], [700 * MIB, false]);
+  assertEquals([await second.grow(700 * MIB, 700 * MIB, true), second.isWorthKeeping], [700 * MIB, false]);
   second.release();
   assert(guard.hasRoom(1100 * MIB));
 });
 
-Deno.test("workers: a run collects its garbage, then asks for more, and is refused if it gets none", () => {
+Deno.test("workers: a run asks for more, collects its garbage if it gets none, and is refused if that does not help", () => {
   const heap = new TestHeap();
-  let requests = 0;
-  const grant = (_: "memory", _needed: number, wanted: number) => {
-    requests++;
+  const waits: boolean[] = [];
+  const grant = (_: "memory", _needed: number, wanted: number, mayWait: boolean) => {
+    waits.push(mayWait);
     return Math.min(wanted, 100 * MIB);
   };
   const allowance = new Allowance(heap, () => heap.usedBytes(), 10 * MIB, grant as unknown as Ask);
+  heap.garbageBytes = 20 * MIB;
+  allowance.check();
+  assertEquals([waits, heap.garbageBytes], [[false], 20 * MIB]);
   heap.garbageBytes = 500 * MIB;
   allowance.check();
-  assertEquals(requests, 0);
+  assertEquals([waits, heap.garbageBytes], [[false, false], 0]);
   heap.liveBytes = 40 * MIB;
   allowance.check();
   assertThrows(() => allowance.check(30 * MIB), Refusal, "out of memory");

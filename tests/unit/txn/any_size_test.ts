@@ -48,7 +48,7 @@ Deno.test("any size: a large MULTI has all its replies, also of a long string th
   using _ = observe(WorkerPool.prototype, "take", () => isLarge = true);
   const part = "0123456789".repeat(50_000);
   for (let i = 0; i < 6; i++) await call(`append long ${part}`);
-  const writes = Array.from({ length: LARGE_ROWS + 1 }, (_, i) => `incrby n${i} ${i}`);
+  const writes = Array.from({ length: 2 * LARGE_ROWS }, (_, i) => `incrby n${i} ${i}`);
   const replies = await run(connect().send([...writes, ...Array(4).fill("get long"), "get none"].join("; ")));
   const expected = [...writes.keys(), ...Array(4).fill(part.repeat(6)), "nil"].join("; ");
   assertEquals([isLarge, replies === expected], [true, true]);

@@ -1,5 +1,6 @@
 /** GEOADD, and the commands that read the positions of named members. A geo index is an ordinary sorted set. */
 
+import type { Steps } from "../../steps.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { KeyRole } from "../key_specs.ts";
 import { syntaxError } from "../errors.ts";
@@ -11,7 +12,7 @@ import { geohashOf, type Point, pointOf, scoreOf } from "./grid.ts";
 import { distanceBetween } from "./shapes.ts";
 import { distanceReply, parsePoint, parseUnit, pointReply } from "./text.ts";
 
-function geoadd(session: Session, args: Args): Reply {
+function geoadd(session: Session, args: Args): Reply | Steps<Reply> {
   const [options, words] = leadingOptions(args, ["nx", "xx", "ch"]);
   const hasTriples = words.length > 0 && words.length % 3 === 0;
   if (!hasTriples || (options.nx && options.xx)) throw syntaxError();

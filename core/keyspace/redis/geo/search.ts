@@ -7,6 +7,7 @@ import { syntaxError } from "../errors.ts";
 import { parseDouble, parseInteger } from "../numbers.ts";
 import { CommandError, type Reply } from "../reply.ts";
 import type { Scored } from "../zsets/encoding.ts";
+import { MemberList } from "../members/member_list.ts";
 import { SortedSet, storeSortedSet } from "../zsets/sorted_set.ts";
 import { membersNear } from "./cover.ts";
 import { type Point, pointOf } from "./grid.ts";
@@ -180,8 +181,11 @@ function* answer(session: Session, query: Query, event: string): Steps<Reply> {
   }
   const hits = yield* find(session, query);
   if (destination !== undefined) {
-    const stored = flags.has("storedist") ? hits.map((hit) => ({ ...hit, score: hit.distance })) : hits;
-    return storeSortedSet(session, destination, stored, event);
+    const stored = new MemberList(session);
+    for (const { name, score, distance } of hits) {
+      yield stored.addScored({ name, score: flags.has("storedist") ? distance : score });
+    }
+    return yield* storeSortedSet(session, destination, stored, event);
   }
   const items: Reply[] = [];
   for (const { name, score, distance } of hits) {

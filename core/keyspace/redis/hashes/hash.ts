@@ -3,6 +3,7 @@
 import { checkUpgraded } from "../../context.ts";
 import { RowType } from "../../rows.ts";
 import { dueThroughMs } from "../../timers.ts";
+import type { Steps } from "../../steps.ts";
 import { Deadlines, summaryOf } from "../../tree/deadlines.ts";
 import { readTyped } from "../access.ts";
 import { StoredCollection } from "../collection.ts";
@@ -106,6 +107,15 @@ export class Hash extends MemberMap {
   override delete(field: string): boolean {
     this.persist(field);
     return super.delete(field);
+  }
+
+  override deleteAll(fields: readonly string[]): Steps<number> {
+    return this.hasTtls ? this.#deleteAllWithTtls(fields) : super.deleteAll(fields);
+  }
+
+  *#deleteAllWithTtls(fields: readonly string[]): Steps<number> {
+    for (const field of fields) yield void this.persist(field);
+    return yield* super.deleteAll(fields);
   }
 
   override save(...events: string[]): void {

@@ -1,114 +1,203 @@
-/** Intersections, differences and unions of sets. Large sets have the same order, so their leaves are merged as bytes. */
+/**
+ * Unions, intersections and differences of sets and sorted sets. Hashed sets and the indexes of sorted sets all have
+ * the same order, so their leaves are merged as bytes. Each result is in that order too.
+ */
 
+import type { Context } from "../../context.ts";
+import { Pace } from "../../pace.ts";
 import type { Steps } from "../../steps.ts";
-import { EMPTY_PAGE, type Page } from "../../tree/page.ts";
-import type { MemberMap } from "./collection.ts";
+import { type Cursor, inHashOrder, type LeafCursor, MEMBER_FUEL } from "./cursors.ts";
+import { compareByHash, MemberList } from "./member_list.ts";
 
-/** Looking one member up in a set costs about as much as reading this many of the set's members in order. */
-const LOOKUP_COST = 16;
-/**
- * The number of sets up to which a set operation counts as small. A union of more sets collects the members in a hash
- * table instead of comparing the sets pairwise. An operation that tests members against more sets may pause after each
- * member that passes.
- */
-const FEW_SETS = 4;
+/** A set or sorted set as the input of an operation. */
+export interface Operand {
+  readonly size: number;
+  cursor(): LeafCursor;
+  /** Returns the member's score, which is 1 in a plain set, or undefined if the member is absent. */
+  scoreOf(name: string): number | undefined;
+}
 
-/**
- * A function that tells whether one other set contains the member at `index` of a leaf. It must be called for the
- * members in the order in which their own set stores them.
- */
-type Test = (leaf: Page, index: number) => boolean;
+/** How the members of a result get their scores. `input` is the index of an operand. */
+export interface Scoring {
+  /** Returns the score of a member from the first operand that has it. */
+  first(input: number, member: Cursor): number;
+  /** Returns the member's score once a further operand has it, with the score `next`. */
+  combine(sofar: number, input: number, next: number): number;
+}
 
-/**
- * Returns up to `limit` members that all sets have. It walks the smallest set, so the sizes of the others hardly
- * matter.
- */
-export function* intersection(sets: readonly MemberMap[], limit = Infinity): Steps<string[]> {
-  const [smallest, ...others] = sets.toSorted((a, b) => a.size - b.size);
-  const tests: Test[] = [];
-  for (const set of others) {
-    const isTabled = set.isListed && smallest!.size > LOOKUP_COST;
-    tests.push(isTabled ? byName(smallest!, yield* namesOfAll([set])) : testOf(smallest!, set));
+/** An operation on operands. It goes through them in their order, on which a sum of doubles depends. */
+export type Operation = (
+  context: Context,
+  operands: readonly Operand[],
+  scoring: Scoring,
+) => Steps<MemberList>;
+
+/** An operand is probed for single members, and not read, if it has this many times as many as will be sought in it. */
+const PROBED_FACTOR = 24;
+/** The least fuel that reading and handling one member of an operand takes. */
+export const READ_FUEL = 0.3;
+
+/** Returns the operands by size, smallest first. Redis goes through them in this order. */
+export function smallestFirst<T extends Pick<Operand, "size">>(operands: readonly T[]): T[] {
+  return operands.toSorted((a, b) => a.size - b.size);
+}
+
+/** Returns the members that any operand has. */
+export function* union(context: Context, operands: readonly Operand[], scoring: Scoring): Steps<MemberList> {
+  expectToRead(context, operands);
+  const result = new MemberList(context);
+  const merger = yield* Merger.of(context, operands);
+  const pace = new Pace(context);
+  for (let top = merger.top; top !== undefined; top = merger.advance()) {
+    const { cursor, input } = top;
+    const last = result.length - 1;
+    if (result.endsWith(cursor)) {
+      result.setScore(last, scoring.combine(result.scoreAt(last), input, cursor.score()));
+    } else result.add(cursor, scoring.first(input, cursor));
+    if (pace.isDueAfter(merger.fuelPerMember)) yield;
   }
-  return yield* selected(smallest!, tests, true, limit);
+  return result;
 }
 
 /**
- * Returns the members of the first set that no other has. The small sets share one table of names, so their number
- * hardly matters.
+ * Returns up to `limit` members that all operands have. It walks the first, which should be the smallest. The sizes of
+ * the others then hardly matter.
  */
-export function* difference([first, ...others]: readonly MemberMap[]): Steps<string[]> {
-  const isSmall = (set: MemberMap) => set.isListed || set.size * FEW_SETS < first!.size;
-  const tests = others.filter((set) => !isSmall(set)).map((set) => testOf(first!, set));
-  const names = yield* namesOfAll(others.filter(isSmall));
-  if (names.size > 0) tests.push(byName(first!, names));
-  return yield* selected(first!, tests, false, Infinity);
-}
-
-/** Each member once, in the order of the first set that has it. */
-export function* union(sets: readonly MemberMap[]): Steps<string[]> {
-  if (sets.length > FEW_SETS) return [...yield* namesOfAll(sets)];
-  let names: string[] = [];
-  for (const [i, set] of sets.entries()) names = names.concat(yield* difference([set, ...sets.slice(0, i)]));
-  return names;
-}
-
-/**
- * Returns up to `limit` members of `walked` for which every membership test returns `answer`: true for an intersection,
- * false for a difference.
- */
-function* selected(
-  walked: MemberMap,
-  tests: readonly Test[],
-  answer: boolean,
-  limit: number,
-): Steps<string[]> {
-  const names: string[] = [];
-  for (const { page } of walked.leafRanges()) {
-    const leaf = page.encoded();
-    for (let index = 0; index < leaf.length; index++) {
-      let passed = 0;
-      // Each test sees the first member of every leaf. Otherwise a merge might have to catch up a long way in one step.
-      for (let i = 0; i < tests.length && (passed === i || index === 0); i++) {
-        if (tests[i]!(leaf, index) === answer) passed++;
-      }
-      if (passed === tests.length && names.push(walked.nameAt(leaf, index)) === limit) return names;
-      if (passed > FEW_SETS) yield;
-    }
-    yield;
+export function* intersection(
+  context: Context,
+  operands: readonly Operand[],
+  scoring: Scoring,
+  limit = Infinity,
+): Steps<MemberList> {
+  const result = new MemberList(context);
+  const first = operands[0]!;
+  if (first.size === 0) return result;
+  const isMerged = ({ size }: Operand) => size < PROBED_FACTOR * first.size;
+  // With a limit the walk may end early, and a further operand is read only as far as its predecessors agree.
+  if (limit === Infinity) expectToRead(context, operands.slice(0, 2).filter(isMerged));
+  const pace = new Pace(context);
+  const cursors: (Cursor | undefined)[] = [];
+  for (const operand of operands) {
+    cursors.push(isMerged(operand) ? yield* inHashOrder(context, operand.cursor()) : undefined);
+    if (pace.isDueAfter(1)) yield;
   }
-  return names;
-}
-
-function* namesOfAll(sets: readonly MemberMap[]): Steps<Set<string>> {
-  const names = new Set<string>();
-  for (const set of sets) yield* set.forEachName((name) => names.add(name));
-  return names;
-}
-
-function testOf(walked: MemberMap, set: MemberMap): Test {
-  const isMerged = !walked.isListed && !set.isListed && set.size <= LOOKUP_COST * walked.size;
-  return isMerged ? byMerging(set) : byName(walked, set);
-}
-
-function byName(walked: MemberMap, names: { has(name: string): boolean }): Test {
-  return (leaf, index) => names.has(walked.nameAt(leaf, index));
-}
-
-function byMerging(set: MemberMap): Test {
-  const leaves = set.leafRanges();
-  let own = EMPTY_PAGE;
-  let at = 0;
-  return (leaf, index) => {
-    for (;; at++) {
-      if (at === own.length) {
-        const next = leaves.next();
-        if (next.done) return false;
-        own = next.value.page.encoded();
-        at = 0;
+  for (const walked = cursors[0]!; !walked.isDone && result.length < limit; walked.advance()) {
+    let score = scoring.first(0, walked);
+    let input = 1;
+    for (; input < operands.length; input++) {
+      if (pace.isDueAfter(MEMBER_FUEL)) yield;
+      const cursor = cursors[input];
+      let order = 0;
+      while (cursor !== undefined && (order = compareByHash(cursor, walked)) < 0) {
+        cursor.advance();
+        if (cursor.isDone) return result;
+        if (pace.isDueAfter(MEMBER_FUEL)) yield;
       }
-      const order = own.compareWith(at, leaf, index);
-      if (order >= 0) return order === 0;
+      if (order > 0) break;
+      const next = cursor === undefined ? operands[input]!.scoreOf(walked.name()) : cursor.score();
+      if (next === undefined) break;
+      score = scoring.combine(score, input, next);
     }
-  };
+    if (input === operands.length) result.add(walked, score);
+    if (pace.isDueAfter(MEMBER_FUEL)) yield;
+  }
+  return result;
+}
+
+/** Returns the members of the first operand that no other has. */
+export function* difference(
+  context: Context,
+  operands: readonly Operand[],
+  scoring: Scoring,
+): Steps<MemberList> {
+  const result = new MemberList(context);
+  const first = operands[0]!;
+  if (first.size === 0) return result;
+  const isMerged = ({ size }: Operand) => size < PROBED_FACTOR * first.size;
+  expectToRead(context, operands.filter(isMerged));
+  const probed = operands.filter((operand) => !isMerged(operand));
+  const walked = yield* inHashOrder(context, first.cursor());
+  const merger = yield* Merger.of(context, operands.slice(1).filter(isMerged));
+  const pace = new Pace(context);
+  for (let top = merger.top; !walked.isDone; walked.advance()) {
+    let order = 1;
+    while (top !== undefined && (order = compareByHash(top.cursor, walked)) < 0) {
+      top = merger.advance();
+      if (pace.isDueAfter(merger.fuelPerMember)) yield;
+    }
+    let isFound = order === 0;
+    for (let i = 0; i < probed.length && !isFound; i++) {
+      isFound = probed[i]!.scoreOf(walked.name()) !== undefined;
+      if (pace.isDueAfter(MEMBER_FUEL)) yield;
+    }
+    if (!isFound) result.add(walked, scoring.first(0, walked));
+    if (pace.isDueAfter(MEMBER_FUEL)) yield;
+  }
+  return result;
+}
+
+function expectToRead(context: Context, operands: readonly Operand[]): void {
+  context.expect?.(READ_FUEL * operands.reduce((sum, { size }) => sum + size, 0));
+}
+
+/** A cursor over the operand with the index `input`. */
+interface Head {
+  readonly cursor: Cursor;
+  readonly input: number;
+}
+
+/** Goes through the members of several operands in the order of their hashes. Equal ones come in the operands' order. */
+class Merger {
+  readonly fuelPerMember: number;
+
+  /** @param heap the cursors that are not done, as a binary heap with the least member first */
+  private constructor(private readonly heap: Head[]) {
+    this.fuelPerMember = MEMBER_FUEL * Math.max(1, Math.ceil(Math.log2(heap.length)));
+    for (let place = heap.length >> 1; place-- > 0;) this.#sink(place);
+  }
+
+  static *of(context: Context, operands: readonly Operand[]): Steps<Merger> {
+    const heads: Head[] = [];
+    const pace = new Pace(context);
+    for (const [input, operand] of operands.entries()) {
+      if (operand.size > 0) heads.push({ cursor: yield* inHashOrder(context, operand.cursor()), input });
+      if (pace.isDueAfter(1)) yield;
+    }
+    return new Merger(heads);
+  }
+
+  /** The cursor at the current member, or undefined at the end. */
+  get top(): Head | undefined {
+    return this.heap[0];
+  }
+
+  /** Moves on to the next member, and returns the new {@link top}. */
+  advance(): Head | undefined {
+    const { heap } = this;
+    const { cursor } = heap[0]!;
+    cursor.advance();
+    if (cursor.isDone) {
+      const last = heap.pop()!;
+      if (heap.length === 0) return undefined;
+      heap[0] = last;
+    }
+    this.#sink(0);
+    return heap[0];
+  }
+
+  #sink(place: number): void {
+    const { heap } = this;
+    const head = heap[place]!;
+    for (let child = 2 * place + 1; child < heap.length; child = 2 * place + 1) {
+      if (child + 1 < heap.length && isBefore(heap[child + 1]!, heap[child]!)) child++;
+      if (isBefore(head, heap[child]!)) break;
+      heap[place] = heap[child]!;
+      place = child;
+    }
+    heap[place] = head;
+  }
+}
+
+function isBefore(a: Head, b: Head): boolean {
+  return (compareByHash(a.cursor, b.cursor) || a.input - b.input) < 0;
 }

@@ -1,10 +1,12 @@
 /** The hash or set at a key. */
 
 import { type Row, RowType } from "../../rows.ts";
+import type { Steps } from "../../steps.ts";
 import { type Member, Members } from "../../tree/member_map.ts";
 import type { AnyPage } from "../../tree/page_draft.ts";
 import { checkElementBytes, newCollection, openCollection, StoredCollection } from "../collection.ts";
 import type { Session } from "../command.ts";
+import { LAYOUTS, LeafCursor } from "./cursors.ts";
 
 type MapType = typeof RowType.Hash | typeof RowType.Set;
 
@@ -42,6 +44,16 @@ export class MemberMap extends Members {
     return super.get(name);
   }
 
+  /** Returns the score that a member has in operations on sorted sets, or undefined if it is absent. */
+  scoreOf(name: string): number | undefined {
+    return this.has(name) ? 1 : undefined;
+  }
+
+  /** Returns a cursor over the members of a set. */
+  cursor(): LeafCursor {
+    return new LeafCursor(this.leafRanges(), this.isListed ? LAYOUTS.listedSet : LAYOUTS.hashedSet);
+  }
+
   override nameAt(leaf: AnyPage, index: number): string {
     this.stored.session.spend(FUEL_PER_NAME);
     return super.nameAt(leaf, index);
@@ -51,6 +63,16 @@ export class MemberMap extends Members {
     const { session } = this.stored;
     checkElementBytes(session, name.length + value.length);
     session.spend(2 + (name.length >> 8));
+  }
+
+  /** As `StoredCollection.hasManyPages`. */
+  get hasManyPages(): boolean {
+    return this.stored.hasManyPages;
+  }
+
+  /** Writes the changed pages in steps. {@link save} must follow at once. */
+  writePages(): Steps<void> {
+    return this.stored.writePages();
   }
 
   /** Writes the changes and sends the notifications. A map without members deletes its key. */

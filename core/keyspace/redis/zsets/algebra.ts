@@ -6,22 +6,27 @@ import { readAll } from "../access.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { KeyRole, keysAt } from "../key_specs.ts";
 import { syntaxError } from "../errors.ts";
+import {
+  difference,
+  intersection,
+  type Operand,
+  type Operation,
+  READ_FUEL,
+  type Scoring,
+  smallestFirst,
+  union,
+} from "../members/algebra.ts";
 import { MemberMap } from "../members/collection.ts";
 import { countedKeys } from "../multi_pop.ts";
 import { parseCount, parseDouble, parseInteger } from "../numbers.ts";
 import { CommandError, type Reply } from "../reply.ts";
 import { membersReply } from "./replies.ts";
-import { compareScored, type Scored } from "./encoding.ts";
-import { SortedSet, storeSortedSet } from "./sorted_set.ts";
+import { pagesFor, SortedSet, STORED_FUEL, storeSortedSet } from "./sorted_set.ts";
 import { OptionCursor } from "../options.ts";
 
-interface Source extends Iterable<Scored> {
-  readonly size: number;
-  scoreOf(name: string): number | undefined;
-}
-
 interface Input {
-  readonly source: Source;
+  readonly operand: Operand;
+  readonly size: number;
   weight: number;
 }
 
@@ -37,26 +42,6 @@ interface Request {
   limit: number;
 }
 
-/**
- * A step handles members of about this many bytes. A yield is costly, as it passes through all enclosing generators.
- */
-const STEP_BYTES = 4096;
-/**
- * The bytes that each member counts, besides its name, when ZUNION and its relatives measure their work between pauses.
- */
-const MEMBER_BYTES = 64;
-
-/** Returns a function that is called with each processed member's name, and returns true when it is time to pause. */
-function stepCounter(lookUpsPerMember = 1): (name: string) => boolean {
-  let bytes = 0;
-  return (name) => {
-    bytes += lookUpsPerMember * (MEMBER_BYTES + name.length);
-    if (bytes < STEP_BYTES) return false;
-    bytes = 0;
-    return true;
-  };
-}
-
 /** Turns NaN into 0. In Redis, infinities of opposite signs add up to 0, and an infinity times 0 is 0. */
 const orZero = (score: number) => Number.isNaN(score) ? 0 : score;
 
@@ -67,16 +52,9 @@ const AGGREGATES = new Map<string, Aggregate>([
   ["max", (sofar, next) => next > sofar ? next : sofar],
 ]);
 
-function sourceOf(session: Session, key: string, row: Row | undefined): Source {
-  if (row?.type !== RowType.Set) return SortedSet.open(session, key);
-  const members = MemberMap.of(session, key, row);
-  return {
-    size: members.size,
-    scoreOf: (name) => members.has(name) ? 1 : undefined,
-    *[Symbol.iterator]() {
-      for (const { name } of members) yield { name, score: 1 };
-    },
-  };
+function inputOf(session: Session, key: string, row: Row | undefined): Input {
+  const operand = row?.type === RowType.Set ? MemberMap.of(session, key, row) : SortedSet.open(session, key);
+  return { operand, size: operand.size, weight: 1 };
 }
 
 /**
@@ -90,10 +68,7 @@ function parseRequest(session: Session, args: Args, countAt: number, allowed: re
   }
   if (countAt + count >= args.length) throw syntaxError();
   const keys = args.slice(countAt + 1, countAt + 1 + count);
-  const inputs = readAll(session, keys).map((row, i) => ({
-    source: sourceOf(session, keys[i]!, row),
-    weight: 1,
-  }));
+  const inputs = readAll(session, keys).map((row, i) => inputOf(session, keys[i]!, row));
   const request: Request = {
     inputs,
     aggregate: AGGREGATES.get("sum")!,
@@ -125,107 +100,53 @@ function applyOption(request: Request, option: string, words: Args): void {
   }
 }
 
-/** Orders the inputs by size, smallest first. A sum of doubles depends on its order, and Redis adds in this one. */
-function smallestFirst(inputs: readonly Input[]): Input[] {
-  return inputs.toSorted((a, b) => a.source.size - b.source.size);
+/** Returns the inputs in the order in which the operation takes them, and how it scores their members. */
+function planOf(operation: Operation, request: Request): [Operand[], Scoring] {
+  const { aggregate, ignoresScores } = request;
+  const inputs = operation === difference ? request.inputs : smallestFirst(request.inputs);
+  const weighted = (input: number, score: number) => (ignoresScores ? 1 : score) * inputs[input]!.weight;
+  const scoring: Scoring = {
+    first: (input, member) => orZero(weighted(input, member.score())),
+    // Redis' intersection lets a NaN reach the aggregate, where it makes a sum 0 and loses every comparison.
+    combine: operation === intersection
+      ? (sofar, input, next) => aggregate(sofar, weighted(input, next))
+      : (sofar, input, next) => aggregate(sofar, orZero(weighted(input, next))),
+  };
+  return [inputs.map(({ operand }) => operand), scoring];
 }
 
-function* union(session: Session, { inputs, aggregate, ignoresScores }: Request): Steps<Scored[]> {
-  const ordered = smallestFirst(inputs);
-  // The result has at least this many members, and is sorted in one step. A run that cannot afford that gives up at once.
-  session.spend(ordered.at(-1)!.source.size);
-  const scores = new Map<string, number>();
-  const endsStep = stepCounter();
-  for (const { source, weight } of ordered) {
-    for (const { name, score } of source) {
-      const sofar = scores.get(name);
-      const next = ignoresScores ? weight : orZero(score * weight);
-      scores.set(name, sofar === undefined ? next : aggregate(sofar, next));
-      session.spend(1);
-      if (endsStep(name)) yield;
-    }
-  }
-  session.spend(scores.size / 2);
-  return Array.from(scores, ([name, score]) => ({ name, score }));
-}
-
-function* intersection(
-  session: Session,
-  { inputs, aggregate, ignoresScores, limit }: Request,
-): Steps<Scored[]> {
-  const [first, ...others] = smallestFirst(inputs);
-  const lookUps = yield* lookUpsIn(session, others, limit === 0 ? first!.source.size : limit);
-  const found: Scored[] = [];
-  const endsStep = stepCounter(1 + others.length);
-  for (const { name, score } of first!.source) {
-    let sofar = ignoresScores ? first!.weight : orZero(score * first!.weight);
-    const isInAll = lookUps.every((lookUp, i) => {
-      const next = lookUp(name);
-      if (next !== undefined) sofar = aggregate(sofar, (ignoresScores ? 1 : next) * others[i]!.weight);
-      return next !== undefined;
-    });
-    if (isInAll && found.push({ name, score: sofar }) === limit) break;
-    if (endsStep(name)) yield;
-  }
-  return found;
-}
-
-function* difference(session: Session, { inputs: [first, ...others] }: Request): Steps<Scored[]> {
-  const lookUps = yield* lookUpsIn(session, others, first!.source.size);
-  const found: Scored[] = [];
-  const endsStep = stepCounter(1 + others.length);
-  for (const entry of first!.source) {
-    if (lookUps.every((lookUp) => lookUp(entry.name) === undefined)) found.push(entry);
-    if (endsStep(entry.name)) yield;
-  }
-  return found;
-}
-
-type LookUp = (name: string) => number | undefined;
-
-/** Reading a member in order costs about this many times less than looking one up. */
-const LOOK_UP_COST = 4;
-
-/**
- * Returns a score lookup for each input. An input is read whole if that is cheaper than the expected number of lookups.
- */
-function* lookUpsIn(session: Session, inputs: readonly Input[], expected: number): Steps<LookUp[]> {
-  const lookUps: LookUp[] = [];
-  const endsStep = stepCounter();
-  for (const { source } of inputs) {
-    const scores = new Map<string, number>();
-    const isRead = source.size < expected * LOOK_UP_COST;
-    for (const { name, score } of isRead ? source : []) {
-      scores.set(name, score);
-      session.spend(0.5);
-      if (endsStep(name)) yield;
-    }
-    lookUps.push((name) => {
-      session.spend(0.5);
-      return isRead ? scores.get(name) : source.scoreOf(name);
-    });
-  }
-  return lookUps;
+/** Announces the work of storing a union, which has the members of its largest input at least, and of all at most. */
+function expectUnion(session: Session, inputs: readonly Input[]): void {
+  const least = inputs.reduce((most, { size }) => Math.max(most, size), 0);
+  const most = inputs.reduce((sum, { size }) => sum + size, 0);
+  session.expect?.(READ_FUEL * most + STORED_FUEL * (least + most) / 2, pagesFor(least, 0));
 }
 
 function* zintercard(session: Session, args: Args): Steps<Reply> {
-  return (yield* intersection(session, parseRequest(session, args, 1, ["limit"]))).length;
+  const request = parseRequest(session, args, 1, ["limit"]);
+  return (yield* intersection(session, ...planOf(intersection, request), request.limit || Infinity)).length;
 }
 
 /**
  * Returns the two commands of one operation on sorted sets, such as ZUNION, which returns the result, and ZUNIONSTORE.
  */
-function commandsOf(name: string, combine: typeof union, options: readonly string[]): RedisCommand[] {
+function commandsOf(name: string, operation: Operation, options: readonly string[]): RedisCommand[] {
   function* read(session: Session, args: Args): Steps<Reply> {
     const request = parseRequest(session, args, 1, [...options, "withscores"]);
-    const entries = yield* combine(session, request);
-    session.spend(entries.length);
-    return yield* membersReply(session, entries.sort(compareScored), request.withScores);
+    const members = yield* operation(session, ...planOf(operation, request));
+    const scored = (index: number) => ({ name: members.nameAt(index), score: members.scoreAt(index) });
+    return yield* membersReply(
+      session,
+      (yield* members.orderByScore()).values().map(scored),
+      request.withScores,
+    );
   }
   function* store(session: Session, args: Args): Steps<Reply> {
     session.rows.read(session.db, args[1]!);
-    const entries = yield* combine(session, parseRequest(session, args, 2, options));
-    return storeSortedSet(session, args[1]!, entries, `${name}store`);
+    const request = parseRequest(session, args, 2, options);
+    if (operation === union) expectUnion(session, request.inputs);
+    const members = yield* operation(session, ...planOf(operation, request));
+    return yield* storeSortedSet(session, args[1]!, members, `${name}store`);
   }
   return [{ name, ...READ, run: read }, { name: `${name}store`, ...STORE, run: store }];
 }

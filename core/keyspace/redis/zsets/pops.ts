@@ -1,7 +1,8 @@
 /** The commands that remove and return the members with the lowest or highest scores. */
 
 import { RowType } from "../../rows.ts";
-import type { Steps } from "../../steps.ts";
+import { andThen, collected, finished, type Steps } from "../../steps.ts";
+import { BULK_MIN } from "../../tree/tree.ts";
 import { readAllDrafts } from "../access.ts";
 import { type Args, Blocked, type BlockingSpec, type RedisCommand, type Session } from "../command.ts";
 import { KeyRole, keysAt } from "../key_specs.ts";
@@ -16,27 +17,29 @@ import { SortedSet } from "./sorted_set.ts";
 const ENDS = ["min", "max"] as const;
 type End = typeof ENDS[number];
 
-function pop(set: SortedSet, end: End, count: number): Scored[] {
+function pop(set: SortedSet, end: End, count: number): Scored[] | Steps<Scored[]> {
   const length = Math.min(count, set.size);
   if (length === 0) return [];
   const from = end === "min" ? 0 : set.size - length;
-  const popped = [...set.range(from, from + length, end === "max")];
-  set.removeRange(from, from + length);
-  set.save(`zpop${end}`);
-  return popped;
+  const members = set.range(from, from + length, end === "max");
+  return andThen(length < BULK_MIN ? [...members] : collected(members), (popped) => {
+    const saved = andThen(set.removeRange(from, from + length), () => set.save(`zpop${end}`));
+    return andThen(saved, () => popped);
+  });
 }
 
-/** Pops from the first key that exists. The types of the keys behind it do not matter. */
-function popFirst(session: Session, keys: Args, end: End, count: number): [string, Scored[]] | undefined {
-  const key = keys[readAllDrafts(session, keys).findIndex((row) => row !== undefined)];
-  return key === undefined ? undefined : [key, pop(SortedSet.open(session, key), end, count)];
+/** Returns the first key that exists. The types of the keys behind it do not matter. */
+function firstExisting(session: Session, keys: Args): string | undefined {
+  return keys[readAllDrafts(session, keys).findIndex((row) => row !== undefined)];
 }
 
 function zpop(session: Session, args: Args, end: End): Reply | Steps<Reply> {
   if (args.length > 3) throw syntaxError();
   const count = args.length === 2 ? 1 : parseCount(args[2]!);
-  const popped = pop(SortedSet.open(session, args[1]!), end, count);
-  return args.length === 2 ? popped.flatMap(pairOf) : membersReply(session, popped, true);
+  return andThen<Scored[], Reply>(
+    pop(SortedSet.open(session, args[1]!), end, count),
+    (popped) => args.length === 2 ? popped.flatMap(pairOf) : membersReply(session, popped, true),
+  );
 }
 
 function blockedPop(args: Args): Blocked {
@@ -45,19 +48,24 @@ function blockedPop(args: Args): Blocked {
 
 function bzpop(session: Session, args: Args, end: End): Reply | Blocked {
   const blocked = blockedPop(args);
-  const found = popFirst(session, blocked.keys, end, 1);
-  return found ? [found[0], ...found[1].flatMap(pairOf)] : blocked;
+  const key = firstExisting(session, blocked.keys);
+  if (key === undefined) return blocked;
+  return [key, ...finished(pop(SortedSet.open(session, key), end, 1)).flatMap(pairOf)];
 }
 
 function blockedMultiPop(args: Args): Blocked {
   return new Blocked(parseMultiPop(args, 2, ENDS).keys, parseTimeoutSeconds(args[1]!), NULL_ARRAY);
 }
 
-function zmpop(session: Session, args: Args, blocks: boolean): Reply | Blocked {
+function zmpop(session: Session, args: Args, blocks: boolean): Reply | Blocked | Steps<Reply> {
   const { keys, end, count } = parseMultiPop(args, blocks ? 2 : 1, ENDS);
   const nothing = blocks ? blockedMultiPop(args) : NULL_ARRAY;
-  const found = popFirst(session, keys, end, count);
-  return found ? [found[0], found[1].map(pairOf)] : nothing;
+  const key = firstExisting(session, keys);
+  if (key === undefined) return nothing;
+  return andThen<Scored[], Reply>(
+    pop(SortedSet.open(session, key), end, count),
+    (popped) => [key, popped.map(pairOf)],
+  );
 }
 
 const BLOCKING: BlockingSpec = {
