@@ -110,7 +110,7 @@ const STOPS: readonly Mutant[] = [
     "",
     "ZooKeeper's leader leaves in the middle of the master's change",
   ]),
-  ...foundBy("membership/stop", "neither deposes", [
+  ...foundBy("master/deposing", "leaves a silent holder alone", [
     "a stopping master deposes a busy one",
     "master/master.ts",
     "if (this.#isStopping && !this.#holderWatch.isHolderGone) return;",

@@ -3,6 +3,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { MasterCalls } from "../../../core/node/membership.ts";
 import { KvError } from "../../../core/platform/errors.ts";
+import { GracefulStop } from "../../../core/platform/graceful_stop.ts";
 import { Stage } from "../../sim/stories/stage.ts";
 import { MasterWorld } from "./world.ts";
 
@@ -46,6 +47,21 @@ Deno.test("deposing: a master that is killed, or hangs with a replica, has a suc
     await world.runMs(5000);
     assertEquals(depositions(world), 1);
   }
+});
+
+Deno.test("deposing: a master whose process is stopping leaves a silent holder alone, and queues only if nobody does", async () => {
+  const world = await threeMasters(5);
+  const [first, ...others] = world.masters;
+  const stop = new GracefulStop();
+  const stopping = world.addMaster(stop);
+  await world.runMs(2000);
+  stop.begin(stopping.world!.clock);
+  for (const other of others) other.kill("process");
+  pauseMachine(world);
+  await world.runMs(2000);
+  assertEquals(depositions(world), 0);
+  first!.kill("process");
+  await world.until("its node has a master to hand over with", () => stopping.program!.active);
 });
 
 Deno.test("deposing: a deposed master that goes on writes nothing, and waits for the lock again", async () => {

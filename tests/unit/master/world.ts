@@ -4,6 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { type NodeRole, pathsBelow, type Registered } from "../../../core/cluster/registry.ts";
 import { RingKeeper } from "../../../core/cluster/rings.ts";
 import { reconcile, toAsk } from "../../../core/master/leader.ts";
+import type { GracefulStop } from "../../../core/platform/graceful_stop.ts";
 import { Master } from "../../../core/master/master.ts";
 import type { Inspection, Inspections, Loss, View } from "../../../core/master/view.ts";
 import { MasterCalls, Membership } from "../../../core/node/membership.ts";
@@ -136,7 +137,7 @@ export class MasterWorld {
     this.ensemble = new SimEnsemble(this.scheduler, this.random.fork("coordinator"));
   }
 
-  addMaster(): Machine<Master> {
+  addMaster(gracefulStop?: GracefulStop): Machine<Master> {
     const number = this.masters.length + 1;
     const address = `10.0.1.${number}:9666`;
     const machine = new Machine<Master>(
@@ -144,7 +145,7 @@ export class MasterWorld {
       `master${number}`,
       this.random.fork(`master${number}`),
       undefined,
-      (world, coordinator) => new Master({ world, coordinator, config: CONFIG, address }),
+      (world, coordinator) => new Master({ world, coordinator, config: CONFIG, address, gracefulStop }),
     );
     this.masters.push(machine);
     machine.startIn(0);

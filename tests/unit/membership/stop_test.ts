@@ -52,7 +52,7 @@ Deno.test("stop: when a machine has ended, the others have a master and a leader
     const { id } = host.machine.program!.node.self;
     const others = hosts.filter((other) => other !== host);
     assert(await stop(fleet, host) < 2000);
-    assert(others.every(({ machine }) => machine.program!.zooKeeper.server?.quorum !== undefined));
+    assert(others.every(({ machine }) => fleet.elections.servingQuorum(machine.program!.zooKeeper.server)));
     const ring = others.map(ringOf).toSorted((a, b) => b.version - a.version)[0];
     assert(!isMasterOn(host, ring.writer));
     assertEquals(ring.slots.filter(({ isr }) => isr.some((ref) => ref.id === id)), []);
@@ -73,22 +73,6 @@ Deno.test("stop: the active master's machine stays until a late successor has wr
   fleet.around.network.slow(a, b, 300);
   await stop(fleet, host);
   assert(others.some((other) => !isMasterOn(host, ringOf(other).writer)));
-});
-
-Deno.test("stop: the master of a stopping machine neither deposes the active one, nor takes its lock", async () => {
-  const fleet = new Fleet(17);
-  const hosts = await fleet.found();
-  await fleet.pass(5000);
-  const [primary] = await primaryFirst(fleet, hosts);
-  const master = hosts.find((each) => isMasterOn(each, ringOf(primary).writer))!;
-  const lines: string[] = [];
-  fleet.onLine = (machine, text) => {
-    if (machine === primary.machine.name && text.includes("deposed")) lines.push(text);
-  };
-  // The replies of the master's machine are late only here.
-  fleet.around.network.slow(master.machine.name, primary.machine.name, 550);
-  await stop(fleet, primary);
-  assertEquals(lines, []);
 });
 
 Deno.test("stop: the limit holds while a hand-over seems possible, and never succeeds", async () => {
