@@ -1,6 +1,7 @@
 /** Finds the installed Java and ZooKeeper. */
 
 import { existsSync } from "@std/fs";
+import { dirname } from "node:path";
 
 const INSTALL = "apt-get install default-jre-headless zookeeper";
 
@@ -62,6 +63,18 @@ export async function javaCommand(logDirectory: string): Promise<JavaCommand> {
       "org.apache.zookeeper.server.quorum.QuorumPeerMain",
     ],
   };
+}
+
+/**
+ * Returns the arguments that run a server with this configuration file, and writes Java's own settings beside that file.
+ *
+ * These turn off Java's cache of names. It would keep a peer's former address for 30 s, and a failed lookup for 10 s, after
+ * the name server has the new one. A system property does not suffice, since the JDK's file `java.security` overrides it.
+ */
+export function serverArguments({ args }: JavaCommand, configurationPath: string): string[] {
+  const path = `${dirname(configurationPath)}/java.security`;
+  Deno.writeTextFileSync(path, "networkaddress.cache.ttl=0\nnetworkaddress.cache.negative.ttl=0\n");
+  return [`-Djava.security.properties=${path}`, ...args, configurationPath];
 }
 
 async function expectRuns(java: string): Promise<void> {

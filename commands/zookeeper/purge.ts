@@ -4,7 +4,7 @@
  */
 
 import { dirname } from "node:path";
-import type { JavaCommand } from "./java.ts";
+import { type JavaCommand, serverArguments } from "./java.ts";
 
 const CHECK_PERIOD_SECONDS = 5;
 /** The number of snapshots that a purge keeps. ZooKeeper's tool allows no fewer. */
@@ -33,7 +33,8 @@ shift 4
 exec "$@"`;
 
 /** The program and the arguments that run a server with this configuration file, and purge its directory meanwhile. */
-export function purgingServer({ java, args, classPath, enter = [] }: JavaCommand, path: string): string[] {
+export function purgingServer(command: JavaCommand, path: string): string[] {
+  const { java, classPath, enter = [] } = command;
   const loop = [PURGE_LOOP, `${dirname(path)}/data`, java, classPath];
-  return ["/bin/sh", "-c", LAUNCHER, "zookeeper", ...loop, ...enter, java, ...args, path];
+  return ["/bin/sh", "-c", LAUNCHER, "zookeeper", ...loop, ...enter, java, ...serverArguments(command, path)];
 }
