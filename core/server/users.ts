@@ -4,6 +4,7 @@ import { Serial } from "../platform/serial.ts";
 import { type Declaration, lineFor, requestFor } from "./declarations.ts";
 import { chooseLogins, type LoginChoice, pastUserOf, type Start } from "./login_choice.ts";
 import { type LoginRecord, readRecord, recordOf, writeRecord } from "./login_record.ts";
+import { NextPassword, type PasswordFile } from "./next_password.ts";
 import { recordIfPossible, ringOf, type ServerParts, withClient } from "./parts.ts";
 import { needsAnnouncement, PasswordAnnouncer } from "./password.ts";
 import { defaultUserOf, type LoginState } from "../acl/passwords.ts";
@@ -40,6 +41,8 @@ export interface UserOptions {
   readonly declared: readonly Declaration[];
   /** When the file with that password was last written. Undefined if it does not come from a file. */
   readonly passwordEditedAtMs?: number | undefined;
+  /** The file that has the password of the next start, if there is one. */
+  readonly nextPasswordFile?: PasswordFile | undefined;
 }
 
 /**
@@ -137,7 +140,7 @@ export class DeclaredUsers {
    * what stops the announcements of the password.
    */
   async apply(parts: ServerParts): Promise<Cancel> {
-    const { isAlone } = this.options;
+    const { isAlone, nextPasswordFile } = this.options;
     const start = this.#startAfter(this.#recorded());
     const { choice, isPasswordStored } = await this.#store(parts, start);
     this.#warnOfOverruled(parts, choice);
@@ -145,7 +148,12 @@ export class DeclaredUsers {
     const record = () => recordIfPossible(parts, () => this.#write({ ...start.now, overruled }));
     const isPending = isChange(start, choice) && !isPasswordStored;
     if (!isPending) await record();
-    return new PasswordAnnouncer(parts, this.#configured(parts, isPending), record).start();
+    const configured = this.#configured(parts, isPending);
+    const stops = [new PasswordAnnouncer(parts, configured, record).start()];
+    if (nextPasswordFile !== undefined) {
+      stops.push(new NextPassword(parts, nextPasswordFile, configured).start());
+    }
+    return () => stops.forEach((stop) => stop());
   }
 
   /**

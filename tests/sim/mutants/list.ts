@@ -30,6 +30,7 @@ import { DATABASE_MUTANTS } from "./databases.ts";
 import { FIELD_TTL_MUTANTS } from "./field_ttls.ts";
 import { HISTORY_MUTANTS } from "./history.ts";
 import { JSON_MUTANTS } from "./json.ts";
+import { NEXT_PASSWORD_MUTANTS } from "./next_password.ts";
 import { LONG_VALUE_MUTANTS } from "./long_values.ts";
 import { LOSS_MUTANTS } from "./losses.ts";
 import { MEMBERSHIP_MUTANTS } from "./membership.ts";
@@ -138,6 +139,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SICK_MUTANTS,
   ...SECOND_FAULT_MUTANTS,
   ...COSTLY_TEXT_MUTANTS,
+  ...NEXT_PASSWORD_MUTANTS,
   ...SHARD_PORT_MUTANTS,
   ...SHARED_CONNECTION_MUTANTS,
   ...REDIS_ORDER_MUTANTS,

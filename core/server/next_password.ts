@@ -1,0 +1,101 @@
+/**
+ * Follows the file that has the password of this machine's next start, such as a mounted Secret of Kubernetes. A new password
+ * in it becomes valid beside the present one. Otherwise a machine that starts with it on an empty disk could not join, and
+ * a rolling restart would wait behind that machine for good.
+ */
+
+import { type ServerParts, withClient } from "./parts.ts";
+import { passwordOf } from "../acl/passwords.ts";
+import { editing } from "../acl/users.ts";
+import { binaryFromText } from "../platform/bytes.ts";
+import { messageOf } from "../platform/errors.ts";
+import type { Cancel } from "../platform/ports.ts";
+import { revocationOf } from "../ring/login_history.ts";
+import { LOGIN_HISTORY_LEVEL, type Ring } from "../ring/ring.ts";
+import type { ConfiguredPassword } from "../../proto/gen/kv/v1/admin.ts";
+import type { Password } from "../../proto/gen/kv/v1/ring.ts";
+
+const POLL_MS = 2000;
+
+export interface PasswordFile {
+  readonly path: string;
+  /** Returns the file's present text. Throws if it cannot be read. */
+  read(): string;
+}
+
+/**
+ * Returns what a machine announces when its file has `next`: `revoked` if a command has taken that password away, and
+ * undefined if there is nothing to say.
+ *
+ * The file holds its password under a name of its own, which is no member's. So the machine's present password stays until
+ * its restart, and a password that the file had only for a while, such as a typo, ends with the next edit.
+ */
+export function announcementOf(
+  ring: Ring,
+  present: ConfiguredPassword,
+  next: Password,
+): ConfiguredPassword | "revoked" | undefined {
+  const machine = `${present.machine}/next`;
+  const held = ring.passwords?.known.find(({ machines }) => machines.includes(machine)) ?? present.password;
+  if (held?.hash === next.hash) return undefined;
+  if (revocationOf(ring, next.hash)?.isByCommand) return "revoked";
+  return { ...present, machine, password: next, isChanged: true };
+}
+
+/** Announces each new content of the file once. */
+export class NextPassword {
+  /** The hash of the last password that needed no further announcement. */
+  #settled: string | undefined;
+  #isSending = false;
+  /** The problem that was logged last, so that it is not repeated. */
+  #problem: string | undefined;
+
+  constructor(
+    private readonly parts: ServerParts,
+    private readonly file: PasswordFile,
+    private readonly present: ConfiguredPassword,
+  ) {}
+
+  start(): Cancel {
+    return this.parts.clock.every(POLL_MS, () => {
+      if (this.#isSending) return;
+      this.#isSending = true;
+      this.#follow().catch((error) => this.#warn(messageOf(error))).finally(() => this.#isSending = false);
+    });
+  }
+
+  async #follow(): Promise<void> {
+    const { parts, file } = this;
+    const { ring } = parts.node;
+    // The machine's present password is announced first.
+    if (ring?.passwords === undefined || ring.level < LOGIN_HISTORY_LEVEL) return;
+    const next = this.#read();
+    if (next.hash === this.#settled) return;
+    const configured = announcementOf(ring, this.present, next);
+    if (configured === "revoked") {
+      return this.#warn("a command has revoked it. Choose another, or give it back with ACL SETUSER");
+    }
+    if (configured !== undefined) {
+      const request = { ...editing([]), passwords: { added: [], configured } };
+      await withClient(parts, ({ admin }) => admin.changeUser(request));
+      parts.log("info", "the password of the next start is valid", { file: file.path });
+    }
+    this.#settled = next.hash;
+    this.#problem = undefined;
+  }
+
+  #read(): Password {
+    // KV_REDIS_PASSWORD is trimmed too.
+    const text = this.file.read().trim();
+    if (text === "") throw new Error("the file is empty");
+    return passwordOf(binaryFromText(text));
+  }
+
+  #warn(problem: string): void {
+    if (problem === this.#problem) return;
+    this.#problem = problem;
+    this.parts.log("warn", `the password of the next start was not added: ${problem}`, {
+      file: this.file.path,
+    });
+  }
+}
