@@ -67,10 +67,11 @@ the environment variable KV_REDIS_PASSWORD can set a password.`,
     const { RedisPort } = await import("./redis/port.ts");
     const { directivesOf } = await import("./redis/flag_directives.ts");
     const { formerPortsOf } = await import("./redis/shard_ports.ts");
+    const { orIpv4 } = await import("../core/rpc/port_trial.ts");
     const formerPorts = formerPortsOf(flags.text("shard-port"), address);
     const sentinelPort = flags.integer(sentinelPortFlag.name);
     const port = new RedisPort({
-      address,
+      address: orIpv4(address),
       config,
       isPlain,
       sentinelPort,

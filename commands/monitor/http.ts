@@ -5,7 +5,7 @@ import type { Credentials } from "../../core/cluster/credentials.ts";
 import { type ConsoleOptions, ConsoleRoutes } from "../../core/console/routes.ts";
 import type { HttpReply, HttpRequest } from "../../core/console/http.ts";
 import { HttpListener } from "./listener.ts";
-import { type Monitored, type Source, sourceOf } from "./sources.ts";
+import { areReady, type Monitored, NOT_READY, type Source, sourceOf } from "./sources.ts";
 import { VERSION } from "../../core/platform/version.ts";
 import { type Certificates, certificatesIn } from "../../core/platform/certificates.ts";
 import { messageOf } from "../../core/platform/errors.ts";
@@ -97,6 +97,10 @@ export class Monitor {
     this.#console.close();
   }
 
+  isReady(): Promise<boolean> {
+    return areReady(this.#sources, this.options.cluster);
+  }
+
   get #sources(): Source[] {
     return this.options.servers.map((server) => sourceOf(server, this.#certificates));
   }
@@ -105,13 +109,9 @@ export class Monitor {
     const { path, authorization } = request;
     if (path === "/livez") return { status: 200, body: "ok\n" };
     if (path === "/readyz") {
-      const states = await Promise.all(this.#sources.map((source) => source.isReady()));
-      return this.options.cluster().length > 0 && states.includes(true) && !states.includes(false)
+      return await this.isReady()
         ? { status: 200, body: "ready\n" }
-        : {
-          status: 503,
-          body: "not ready: the server is starting, catching up or stopping, or cannot reach the cluster\n",
-        };
+        : { status: 503, body: `${NOT_READY}\n` };
     }
     if (request.isPlain && !this.#certificates?.transition?.isOpen) {
       return {

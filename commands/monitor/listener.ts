@@ -14,6 +14,7 @@ import { type HandshakeLimits, Handshakes, type TlsPolicy } from "../../core/rpc
 import { isAdmitted, keepAccepting } from "../../core/rpc/listening.ts";
 import { PacedInput } from "../../core/rpc/paced_input.ts";
 import { isEncrypted, PlainSockets } from "../../core/rpc/plain_sockets.ts";
+import { orIpv4 } from "../../core/rpc/port_trial.ts";
 
 /**
  * How long a connection may take to deliver a request, from its start or from the last reply. After that it is closed.
@@ -120,7 +121,7 @@ export class HttpListener {
       this.#server.on("error", (error) => {
         reject(new KvError("refused", `cannot listen on ${address} for HTTP: ${messageOf(error)}`));
       });
-      this.#server.listen(splitAddress(address), resolve);
+      this.#server.listen(splitAddress(orIpv4(address)), resolve);
     });
     this.#stopWatching = keepAccepting(this.#server, this.#world.log);
   }

@@ -52,6 +52,18 @@ export function sourceOf(server: Monitored, certificates: Certificates | undefin
   return "url" in server ? childSource(server, certificates) : localSource(server);
 }
 
+export const NOT_READY =
+  "not ready: the server is starting, catching up or stopping, or cannot reach the cluster";
+
+/** Whether a process with these servers is ready. `cluster` has no address while they are starting. */
+export async function areReady(
+  sources: readonly Source[],
+  cluster: () => readonly Address[],
+): Promise<boolean> {
+  const states = await Promise.all(sources.map((source) => source.isReady()));
+  return cluster().length > 0 && states.includes(true) && !states.includes(false);
+}
+
 function localSource(server: LocalServer): Source {
   return {
     get address() {

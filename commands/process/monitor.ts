@@ -7,18 +7,41 @@ import type { Monitored } from "../monitor/sources.ts";
 import { parseAddress } from "../../core/platform/address.ts";
 import type { Certificates } from "../../core/platform/certificates.ts";
 import type { Address } from "../../core/platform/ports.ts";
+import { environment } from "../../core/platform/system.ts";
 import { checkProtected } from "./address.ts";
 import { transitionOf } from "./transition.ts";
 
 const HTTP_PORT = 9780;
 
-/** Opens the HTTP port that --http asks for. Resolves with undefined without that flag. */
+/**
+ * Opens the HTTP port that --http asks for, and the socket of a container's health check. Resolves with undefined without
+ * that flag.
+ */
 export async function openMonitor(
-  { flags, config }: Pick<Context, "flags" | "config">,
+  context: Pick<Context, "flags" | "config" | "io">,
   servers: readonly Monitored[],
   cluster: () => readonly Address[],
   certificates?: Certificates,
   server?: ServerLogin,
+): Promise<Monitor | undefined> {
+  const monitor = await openHttp(context, servers, cluster, certificates, server);
+  const paths = environment("KV_HEALTH_SOCKET")?.split(":");
+  // A server that another one has started leaves the socket to that one.
+  if (paths === undefined || context.flags.boolean("end-with-stdin")) return monitor;
+  const { areReady, sourceOf } = await import("../monitor/sources.ts");
+  const { reportHealthAt } = await import("./health_socket.ts");
+  const isReady = () =>
+    monitor?.isReady() ?? areReady(servers.map((each) => sourceOf(each, certificates)), cluster);
+  await reportHealthAt(paths, isReady, context.io);
+  return monitor;
+}
+
+async function openHttp(
+  { flags, config }: Pick<Context, "flags" | "config">,
+  servers: readonly Monitored[],
+  cluster: () => readonly Address[],
+  certificates: Certificates | undefined,
+  server: ServerLogin | undefined,
 ): Promise<Monitor | undefined> {
   const text = flags.text("http");
   if (text === undefined) return undefined;

@@ -12,6 +12,7 @@ import { isLoopback, joinAddress, splitAddress } from "../../core/platform/addre
 import { quietly } from "../../core/platform/errors.ts";
 import type { Address, Listener } from "../../core/platform/ports.ts";
 import type { Sockets } from "../../core/platform/sockets.ts";
+import { removeStaleSocket } from "../../core/rpc/listening.ts";
 import { onTrial } from "../../core/rpc/port_trial.ts";
 import { type SocketOptions, tcpSockets } from "../../core/rpc/sockets.ts";
 
@@ -186,12 +187,6 @@ function onlyLocal(accept: Accept, needsLogin: () => boolean | undefined): Accep
     if (needsLogin() === false) stream.write(DENIED);
     return turnAway(stream);
   };
-}
-
-/** Removes the socket of a server that was killed, but no other file. */
-async function removeStaleSocket(path: string): Promise<void> {
-  if (!quietly(() => Deno.lstatSync(path).isSocket)) return;
-  await Deno.connect({ transport: "unix", path }).then((live) => live.close(), () => Deno.remove(path));
 }
 
 /**

@@ -2,6 +2,7 @@
 
 import type { Server, Socket } from "node:net";
 import { descriptors, hasSpareDescriptors, type PortKind, RAISE_THE_LIMIT } from "../platform/descriptors.ts";
+import { quietly } from "../platform/errors.ts";
 import type { Cancel, Log } from "../platform/ports.ts";
 import { systemClock } from "../platform/system.ts";
 
@@ -49,6 +50,12 @@ export function isAdmitted(socket: Socket, kind: PortKind, refusal?: Uint8Array)
   if (refusal === undefined) socket.destroy();
   else socket.write(refusal, () => socket.destroy());
   return false;
+}
+
+/** Removes the socket of a server that was killed, but no other file. */
+export async function removeStaleSocket(path: string): Promise<void> {
+  if (!quietly(() => Deno.lstatSync(path).isSocket)) return;
+  await Deno.connect({ transport: "unix", path }).then((live) => live.close(), () => Deno.remove(path));
 }
 
 let watch: Watch | undefined;

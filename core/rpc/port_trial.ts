@@ -28,6 +28,17 @@ export function bindBriefly(address: Address): Address | undefined {
   return bound.port ? joinAddress({ host: bound.address ?? host, port: bound.port }) : undefined;
 }
 
+/**
+ * Returns the address, unless it is the wildcard `[::]` and the kernel has no IPv6: then the wildcard of IPv4. A socket at
+ * `[::]` takes both protocols, so that address then means all addresses on any machine.
+ */
+export function orIpv4(address: Address): Address {
+  const { host, port } = splitAddress(address);
+  return host === "::" && bindBriefly("[::]:0") === undefined
+    ? joinAddress({ host: "0.0.0.0", port })
+    : address;
+}
+
 /** The reason why nobody can listen at the address; undefined if it is free. */
 export function listenError(address: Address): unknown {
   if (bindBriefly(address) !== undefined) return undefined;

@@ -29,12 +29,36 @@ give() {
 }
 
 # run_as USER ARGUMENTS...: replaces this shell by kv. It keeps the groups that the container was given.
+# A server that would be the container's first process runs below init.sh.
 run_as() {
   user=$1
   shift
-  [ -n "$may_change_user" ] || exec "$KV_SELF" "$@"
+  if [ $$ = 1 ] && is_server "$@"; then
+    KV_INIT_COMMAND=$(quoted "$KV_SELF" "$@")
+    export KV_INIT_COMMAND
+    set -- /bin/sh "${0%/*}/init.sh"
+  else
+    set -- "$KV_SELF" "$@"
+  fi
+  [ -n "$may_change_user" ] || exec "$@"
   groups=$(id -G | tr ' ' '\n' | sed "s/^0$/$user/" | paste -s -d ,)
-  exec setpriv --reuid="$user" --regid="$user" --groups="$groups" "$KV_SELF" "$@"
+  exec setpriv --reuid="$user" --regid="$user" --groups="$groups" "$@"
+}
+
+is_server() {
+  case ${1:-} in
+    server | up | redis | master | data | standby) ;;
+    *) return 1 ;;
+  esac
+}
+
+# quoted WORDS...: prints the words as the shell reads them.
+quoted() {
+  for word; do
+    printf "'"
+    printf %s "$word" | sed "s/'/'\\\\''/g"
+    printf "' "
+  done
 }
 
 # foreground WORDS...: prints the flag that overrules a file's `daemonize yes`, which would end the container.
@@ -57,10 +81,11 @@ run_as_redis() {
 
 run_as_kv() {
   # The default command of earlier images was kv up. It stays that for a volume which has its data.
-  if [ "$*" = 'server --http 0.0.0.0:9780 --insecure' ] && [ -d kv-data ]; then
-    shift
-    set -- up --redis 0.0.0.0:6379 "$@"
-  fi
+  case $* in
+    'server --http 0.0.0.0:9780 --insecure' | 'server --http [::]:9780 --insecure')
+      [ ! -d kv-data ] || set -- up --redis 0.0.0.0:6379 --http "$3" --insecure
+      ;;
+  esac
   user=$kv_user
   if [ -n "$may_change_user" ]; then
     owner=$(stat -c %u "$KV_VOLUME/kv-server" 2>/dev/null || stat -c %u "$KV_VOLUME")
@@ -91,6 +116,11 @@ case ${1:-} in
     run_as_kv "$@"
     ;;
   -* | *.conf) run_as_redis "$@" ;;
-  */* | sh | bash | env | sleep | tail | chown | kv | redis-* | valkey-* | docker-entrypoint.sh) exec "$@" ;;
+  kv)
+    shift
+    may_change_user=
+    run_as "" "$@"
+    ;;
+  */* | sh | bash | env | sleep | tail | chown | kv-health | redis-* | valkey-* | docker-entrypoint.sh) exec "$@" ;;
   *) run_as_kv "$@" ;;
 esac

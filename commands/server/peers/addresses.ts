@@ -1,5 +1,6 @@
 /** Converts between a machine's names: its Redis address in `--peers`, its node's address, and its line in ZooKeeper's list. */
 
+import { isIPv4 } from "node:net";
 import { portBeside, redisPortBeside } from "../../../core/platform/server_ports.ts";
 import { type EnsembleMember, serverOf } from "../../zookeeper/configuration.ts";
 import { freeId } from "../../../core/membership/voters.ts";
@@ -7,6 +8,7 @@ import { VOTER_ID_MAX } from "../../../core/membership/zookeeper.ts";
 import { joinAddress, splitAddress } from "../../../core/platform/address.ts";
 import type { Address } from "../../../core/platform/ports.ts";
 import { fnv1a32Binary } from "../../../core/ring/keys.ts";
+import { orIpv4 } from "../../../core/rpc/port_trial.ts";
 import type { Voter } from "../../../proto/gen/kv/v1/peers.ts";
 
 /** The machines of `--peers`, and which of them this one is. They are named by their Redis addresses. */
@@ -17,6 +19,16 @@ export interface Peers {
    * The host at which this machine listens: that of `self`, a wildcard, or that of `bind` if `self` is only advertised.
    */
   readonly listenHost: string;
+}
+
+/**
+ * Returns the wildcard among the `bound` hosts at which a machine listens that the others call at `host`, or undefined if
+ * there is none. `bind` has both by default, and a name may have only an IPv6 address. A socket at `::` takes IPv4 too.
+ */
+export function wildcardFor(host: string, bound: readonly string[]): string | undefined {
+  const wildcards = bound.filter((each) => /^[0:.]+$/.test(each));
+  const needsIpv6 = !isIPv4(host) && wildcards.length > 1 && wildcards.includes("::");
+  return needsIpv6 ? splitAddress(orIpv4("[::]:0")).host : wildcards[0];
 }
 
 export function addressBeside(redisAddress: Address, kind: "node" | "master"): Address {

@@ -2,6 +2,7 @@
 
 import { connect, createServer, type Socket } from "node:net";
 import { portBeside } from "../../../core/platform/server_ports.ts";
+import { wildcardFor } from "./addresses.ts";
 import type { Plan } from "../plan.ts";
 import { mayBePlain } from "../../process/transition.ts";
 import { boundHost } from "../../../core/frontend/config/values.ts";
@@ -23,7 +24,7 @@ export function formerPorts(plan: Plan, former: Address): Pick<Machine, "node" |
   const redisPort = conf.port || conf["tls-port"];
   if (portBeside(redisPort, "node") !== port) return "--port has changed";
   const hosts = conf.bind.map((word) => boundHost(word).toLowerCase());
-  const listenHost = hosts.includes(host) ? host : hosts.find((each) => WILDCARD.test(each));
+  const listenHost = hosts.includes(host) ? host : wildcardFor(host, hosts);
   if (listenHost === undefined) return `--bind does not name ${host}`;
   const isExposed = !isLoopback(joinAddress({ host: listenHost, port }));
   if (isExposed && mayBePlain(config) && !flags.boolean("insecure")) {

@@ -1,7 +1,7 @@
 /** One of several machines: its addresses, and its way into the cluster. */
 
 import { JAVA_BYTES } from "../../../core/platform/memory/sizes.ts";
-import { addressBeside, listedVotersOf, type Peers } from "./addresses.ts";
+import { addressBeside, listedVotersOf, type Peers, wildcardFor } from "./addresses.ts";
 import { JavaZooKeeper } from "./ensemble.ts";
 import { memoryWarning } from "./memory.ts";
 import { checkFounding } from "../founding.ts";
@@ -92,7 +92,6 @@ function peersOf(plan: Plan): Peers {
   const addressOf = (text: string) => listenAddress(text.toLowerCase(), { defaultPort: port });
   const hosts = conf.bind.map((word) => boundHost(word).toLowerCase());
   const advertised = flags.text("advertise");
-  const wildcard = hosts.find((host) => /^[0:.]+$/.test(host));
   const own = advertised === undefined
     ? hosts.filter((host) => !/^[0:.]+$/.test(host)).map((host) => joinAddress({ host, port }))
     : [addressOf(advertised)];
@@ -116,7 +115,11 @@ function peersOf(plan: Plan): Peers {
     );
   }
   const { host } = splitAddress(self);
-  return { all, self, listenHost: hosts.includes(host) ? host : wildcard ?? hosts[0] ?? host };
+  return {
+    all,
+    self,
+    listenHost: hosts.includes(host) ? host : wildcardFor(host, hosts) ?? hosts[0] ?? host,
+  };
 }
 
 async function joinOwnEnsemble(plan: Plan, peers: Peers, started: Started): Promise<Coordination> {

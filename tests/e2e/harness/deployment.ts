@@ -106,13 +106,13 @@ export function startContainer(
   assertEquals([line("WORKDIR"), line("EXPOSE").split(" ")], [line("VOLUME"), Object.keys(ports)]);
   assertEquals(JSON.parse(line("ENTRYPOINT")), ["kv", "entrypoint"]);
   const words = (JSON.parse(line("CMD")) as string[]).map((word) =>
-    word.replace(/(?<=:)\d+/, (port) => `${ports[port]}`)
+    word.replace(/(?<=:)\d+$/, (port) => `${ports[port]}`)
   );
   const script = Deno.readTextFileSync(`${SCRIPTS}/container/entrypoint.sh`)
-    .replaceAll(/(?<=0\.0\.0\.0:)\d+/g, (port) => `${ports[port]}`)
+    .replaceAll(/(?<=(0\.0\.0\.0|\]):)\d+/g, (port) => `${ports[port]}`)
     // A container has the default ports to itself, and a test has not.
     .replace(
-      'exec "$KV_SELF" "$@"',
+      'set -- "$KV_SELF" "$@"',
       (start) => `${start} --addr 127.0.0.1: $([ $1 = up ] || echo --port ${ports[6379]})`,
     );
   return new KvProcess(["-c", script, "sh", ...words], {
