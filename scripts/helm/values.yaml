@@ -1,7 +1,14 @@
+# commands/manual/containers.md explains the chart. A key that is not in this file fails an install.
+
 # Built from scripts/container/Containerfile, and pushed to your registry.
 image: kv:latest
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
+
+# The objects have the release's name. With nameOverride that is RELEASE-NAME, and fullnameOverride replaces it.
+# The volume claims have that name too, so choose it at the install.
+nameOverride: ""
+fullnameOverride: ""
 
 # 1, or at least 3. After you raise it from 1, delete pod 0, so that it restarts with its peers.
 # Before you lower it, drain the last pods with kv admin drain.
@@ -10,10 +17,16 @@ replicas: 3
 separateNodes: true
 clusterDomain: cluster.local
 
-# A Secret with the key "password".
+# A Secret with the password, and the key under which it has that. Without one, the server has no password.
 passwordSecret: ""
+passwordSecretKey: password
+# Further users, by name. Each has Redis' ACL rules, and a password in a Secret:
+#   shop: { rules: "~shop:* +@all", passwordSecret: shop, passwordSecretKey: password }
+users: {}
 # A Secret with ca.crt, tls.crt and tls.key, as kv cert node writes them. Without one, traffic is not encrypted.
 tlsSecret: ""
+# Accepts plain connections beside those with TLS. A running release needs this while it turns TLS on.
+tlsTransition: false
 
 # Sentinel clients ask at this port. 0: no Sentinel. null: the Redis port also answers as a Sentinel.
 sentinelPort: 26379
@@ -49,8 +62,11 @@ serviceAccountName: ""
 
 # More directives and flags of kv server, such as [--notify-keyspace-events, Ex].
 args: []
+# The text of a redis.conf. A change restarts the pods. It is stored in a ConfigMap, so keep passwords out of it.
+config: ""
 
 storage:
+  # Raising it takes a few commands, which helm upgrade prints.
   size: 20Gi
   # Empty: the cluster's default.
   className: ""
@@ -63,3 +79,58 @@ resources:
 
 nodeSelector: {}
 tolerations: []
+# It is added to the chart's own rules: that of separateNodes, and a preference for separate zones.
+affinity: {}
+# A constraint needs only its topologyKey: the defaults are maxSkew 1, ScheduleAnyway, and this release's pods.
+topologySpreadConstraints: []
+priorityClassName: ""
+
+# These add to the chart's own settings, which meet the standard "restricted": user and group 65534, a read-only root file
+# system, and no capabilities. A key here replaces the chart's.
+podSecurityContext: {}
+securityContext: {}
+# Leaves the IDs of the user and the group to the platform, as OpenShift demands.
+openshift: false
+
+# For all objects and pods.
+commonLabels: {}
+commonAnnotations: {}
+podLabels: {}
+podAnnotations: {}
+
+# The Service for clients.
+service:
+  type: ClusterIP
+  labels: {}
+  annotations: {}
+  loadBalancerSourceRanges: []
+  # Of both Services, such as PreferDualStack. Empty: the cluster's default.
+  ipFamilyPolicy: ""
+
+# With it, only the release's pods reach the ports between the servers.
+networkPolicy:
+  enabled: false
+  # Who may reach the Redis, Sentinel and shard ports, as NetworkPolicy peers. Empty: everybody.
+  clients: []
+  # Who may reach the port of the console and the metrics. Empty: everybody.
+  monitoring: []
+
+# These need the Prometheus Operator.
+metrics:
+  podMonitor:
+    enabled: false
+    labels: {}
+    interval: 15s
+    # A Secret with the key "token", which has the token of a user. Empty: Prometheus logs in with passwordSecret.
+    tokenSecret: ""
+  # The alerts of scripts/monitoring, for this release's pods.
+  prometheusRule:
+    enabled: false
+    labels: {}
+
+# Additions to the pods, in Kubernetes' own syntax. The variables and mounts are those of kv's container.
+sidecars: []
+initContainers: []
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []

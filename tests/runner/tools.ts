@@ -27,6 +27,12 @@ const VALKEY_9 = Deno.env.get("KV_VALKEY") || resolve(import.meta.dirname!, "../
 export const VALKEY = `${VALKEY_9}/bin/valkey-server`;
 const MINIO_DIRECTORY = Deno.env.get("KV_MINIO") || resolve(import.meta.dirname!, "../../.tools/minio");
 export const MINIO = `${MINIO_DIRECTORY}/bin/minio`;
+const HELM_DIRECTORY = Deno.env.get("KV_HELM") || resolve(import.meta.dirname!, "../../.tools/helm");
+export const HELM = `${HELM_DIRECTORY}/bin/helm`;
+export const KUBERNETES = Deno.env.get("KV_KUBERNETES") ||
+  resolve(import.meta.dirname!, "../../.tools/kubernetes");
+/** Whether the tests of containers use this machine's Docker and kind, instead of an engine of their own. */
+export const USES_KIND = Deno.env.get("KV_CONTAINERS") === "kind";
 
 /** The Python with current libraries. Debian's redis-py is too old to send today's handshake. */
 const PYTHON_CLIENTS = resolve(import.meta.dirname!, "../../.tools/python-clients");
@@ -165,11 +171,32 @@ const TABLE = {
     probe: `d=$(mktemp -d) && trap 'rmdir "$d"' EXIT && mount -t tmpfs tmpfs "$d" && umount "$d"`,
     advice: PRIVILEGED,
   },
-  mmdebstrap: {
-    title: "mmdebstrap, and the right to use chroot",
-    probe: "command -v mmdebstrap && unshare --mount chroot / true",
-    packages: ["mmdebstrap"],
-    advice: PRIVILEGED,
+  helm: {
+    title: "Helm",
+    probe: `"${HELM}" version`,
+    conda: { packages: ["kubernetes-helm=4"], directory: HELM_DIRECTORY },
+    advice:
+      "install micromamba, with which scripts/test gets it; or name a directory with bin/helm in KV_HELM",
+    use: /\brun\(HELM\b/,
+  },
+  engine: USES_KIND ? { title: "Docker", probe: "docker info && docker compose version" } : {
+    title: "mmdebstrap, namespaces and cgroup v1",
+    probe:
+      `command -v mmdebstrap && command -v apt-ftparchive && test -w /sys/fs/cgroup/memory/cgroup.procs &&
+      unshare --mount --net --pid --cgroup --fork true`,
+    packages: ["mmdebstrap", "apt-utils"],
+    advice: `${PRIVILEGED}. On a machine with Docker and kind, set KV_CONTAINERS=kind instead`,
+    use: /\bEngine\.start\(/,
+  },
+  kubernetes: USES_KIND ? { title: "kind and kubectl", probe: "kind version && command -v kubectl" } : {
+    title: "the programs of Kubernetes",
+    probe: `cd "${KUBERNETES}/bin" && ls kubelet kube-apiserver kubectl etcd coredns`,
+    conda: {
+      packages: [...["server", "node", "client"].map((part) => `kubernetes-${part}=1.34`), "etcd", "coredns"],
+      directory: KUBERNETES,
+    },
+    advice: "install micromamba, with which scripts/test gets them; or name their directory in KV_KUBERNETES",
+    use: /\bstartKubernetes\(/,
   },
   volumes: {
     title: "loop devices, mkfs.ext4 and xfs_io",

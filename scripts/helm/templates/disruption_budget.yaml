@@ -1,9 +1,7 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata:
-  name: {{ .Release.Name }}
-  labels: {{- include "kv.labels" . | nindent 4 }}
+metadata: {{- include "kv.metadata" (dict "root" .) | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: {{- include "kv.labels" . | nindent 6 }}
+    matchLabels: {{ include "kv.selector" . }}

@@ -1,32 +1,33 @@
+{{- $service := (include "kv.values" . | fromJson).service -}}
 # Every ready pod serves all keys, so most clients need no Sentinel mode.
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ .Release.Name }}
-  labels: {{- include "kv.labels" . | nindent 4 }}
+metadata: {{- include "kv.metadata" (dict "root" . "labels" $service.labels "annotations" $service.annotations) | nindent 2 }}
 spec:
-  selector: {{- include "kv.labels" . | nindent 4 }}
+  type: {{ $service.type }}
+  {{- with $service.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
+  {{- with $service.ipFamilyPolicy }}
+  ipFamilyPolicy: {{ . }}
+  {{- end }}
+  selector: {{ include "kv.selector" . }}
   ports:
-    - { name: redis, port: 6379 }
+    {{- range include "kv.redisPorts" . | fromJsonArray }}
+    - { name: {{ .name }}, port: {{ int .port }} }
+    {{- end }}
     - { name: http, port: 9780 }
-    {{- with .Values.sentinelPort }}
-    - { name: sentinel, port: {{ int . }} }
-    {{- end }}
-    {{- if .Values.shardPort }}
-    {{- range until (int (.Values.shards | default 1)) }}
-    - { name: shard-{{ . }}, port: {{ add $.Values.shardPort . }} }
-    {{- end }}
-    {{- end }}
 ---
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ .Release.Name }}-peers
-  labels: {{- include "kv.labels" . | nindent 4 }}
+metadata: {{- include "kv.metadata" (dict "root" . "suffix" "-peers") | nindent 2 }}
 spec:
   clusterIP: None
+  {{- with $service.ipFamilyPolicy }}
+  ipFamilyPolicy: {{ . }}
+  {{- end }}
   # A pod gets ready only when it has found its peers.
   publishNotReadyAddresses: true
-  selector: {{- include "kv.labels" . | nindent 4 }}
+  selector: {{ include "kv.selector" . }}
   ports:
     - { name: node, port: 9666 }
