@@ -17,8 +17,24 @@ jobs:
   long:
     uses: ./.github/workflows/test.yml
     with:
-      command: .ci/run --long
+      command: KV_CONTAINERS=elsewhere .ci/run --long
       minutes: 350
+  # It runs on the machine itself, which has Docker, kind and kubectl. The other jobs run in a container.
+  containers:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    env:
+      KV_CONTAINERS: kind
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The chart of the last release comes from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: .ci/run --only containers
   mutants:
     uses: ./.github/workflows/test.yml
     with:

@@ -75,8 +75,6 @@ const SIMULATORS: readonly Simulator[] = [
 const SEEDS_PER_DAY = 1000;
 const DAY_MS = 86_400_000;
 const FUZZ_SECONDS = "60";
-/** It puts a packed bin/kv into the image. */
-const IMAGE_TEST = "tests/e2e/long/image_test.ts";
 /** It runs with the fuzz tests, and not with its directory. */
 const LISTENERS_FUZZ_TEST = "tests/e2e/long/listeners_fuzz_test.ts";
 /** The files whose load is not that of their directory. */
@@ -110,11 +108,10 @@ export function stages(binary: Binary = "packed", nowMs = Date.now()): Stage[] {
     TABLES.map((_, i) => TABLES[(hash + i * 7) % TABLES.length]!.name)
       .map((name) => command(name, ...SIM, "transfers", name, "--seed", `${seed}`));
   const unit = testFiles("tests/unit", "cpu");
-  const longE2e = testFiles("tests/e2e/long", "servers").flatMap((job) => {
-    if (job.name === LISTENERS_FUZZ_TEST) return [];
-    if (job.name !== IMAGE_TEST) return job;
-    return binary === "packed" ? { ...job, needsBuild: true } : [];
-  });
+  const longE2e = testFiles("tests/e2e/long", "servers").filter(({ name }) => name !== LISTENERS_FUZZ_TEST);
+  // The image needs a packed bin/kv. The nightly workflow runs these jobs on a machine of their own.
+  const hasContainers = binary === "packed" && Deno.env.get("KV_CONTAINERS") !== "elsewhere";
+  const containers = testFiles("tests/containers", "alone").map((job) => ({ ...job, needsBuild: true }));
   const e2e = testFiles("tests/e2e", "servers").filter(({ name }) => !name.startsWith("tests/e2e/long/"));
   const unpacked = e2e.filter(({ name }) => name !== "tests/e2e/packed_test.ts");
   const check = [DENO, "check", "--quiet", "--frozen"];
@@ -159,6 +156,7 @@ export function stages(binary: Binary = "packed", nowMs = Date.now()): Stage[] {
     stage("long-simulation", "many seeds of each simulator, by the date", { long: seeds("long", seedOfDay) }),
     stage("all-transfers", "the other transfer tables", { long: tables(seedOfDay).slice(2) }),
     stage("long-e2e", "tests/e2e/long", { long: longE2e }),
+    ...hasContainers ? [stage("containers", "the image, Compose and the chart", { long: containers })] : [],
     stage("upgrade", "rolling upgrades from earlier releases", {
       long: testFiles("tests/releases", "servers"),
     }),

@@ -1,10 +1,9 @@
-/** `kv server` on a network, with the command lines of the manual, the systemd unit and the compose file. */
+/** `kv server` on a network, with the command lines of the manual and the systemd unit. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { parse } from "@std/yaml";
 import { unitCommand } from "../harness/deployment.ts";
 import { networkTest } from "../harness/network.ts";
-import { KvProcess, runKv, settles, TempDirectory } from "../harness/process.ts";
+import { KvProcess, runKv, TempDirectory } from "../harness/process.ts";
 import { ServerMachine, settledOwner } from "../harness/servers.ts";
 import { allProgress, assertSucceeds } from "../redis/failovers.ts";
 import { redisReplies } from "../redis/inline.ts";
@@ -91,57 +90,6 @@ networkTest(
     await assertSucceeds("jobs", program);
   },
 );
-
-networkTest("machines: the services of the compose file", import.meta.url, async (network) => {
-  await using stack = new AsyncDisposableStack();
-  Deno.env.set("KV_REDIS_PASSWORD", PASSWORD);
-  const { services } = parse(read("scripts/container/compose.yaml")) as {
-    services: Record<string, { command: string }>;
-  };
-  const hosts = new Map(Object.keys(services).map((name) => [name, network.addHost(name)]));
-  const hostsFile = `${stack.use(await TempDirectory.make()).path}/hosts`;
-  Deno.writeTextFileSync(hostsFile, [...hosts].map(([name, { address }]) => `${address} ${name}\n`).join(""));
-  const inside = (
-    name: string,
-  ) => [
-    ...hosts.get(name)!.enter,
-    "unshare",
-    "--mount",
-    "sh",
-    "-c",
-    'mount --bind "$0" /etc/hosts && exec "$@"',
-    hostsFile,
-  ];
-  const archive = stack.use(await TempDirectory.make()).path;
-  const containers: KvProcess[] = [];
-  for (const [name, { command }] of Object.entries(services)) {
-    const cwd = stack.use(await TempDirectory.make()).path;
-    const words = command.replace("${KV_ARCHIVE:-/archive}", archive).split(" ");
-    containers.push(stack.use(new KvProcess(words, { cwd, via: inside(name) })));
-  }
-  const replies = (command: string, wanted: string) =>
-    settles(
-      command,
-      async () =>
-        assertEquals(
-          await redisReplies(`${hosts.get("redis")!.address}:6379`, `AUTH ${PASSWORD}`, command),
-          `+OK ${wanted}`,
-        ),
-    );
-  for (const container of containers) await container.ready("redis");
-  await replies("SET a 7", "+OK");
-  assertEquals((await runKv(["health"], { via: inside("kv1") })).out, "ready\n");
-  await settles(
-    "it is healthy",
-    async () => assertMatch((await runKv(["status"], { via: inside("kv1") })).out, /^verdict: healthy/),
-  );
-  await containers[0]!.kill();
-  await replies("GET a", "$1 7");
-  await replies("SET a 8", "+OK");
-  await settles("the archive has the write", async () => {
-    assertMatch((await runKv(["history", "a"], { via: inside("kv2") })).out, /\t8\n$/);
-  }, 2000);
-});
 
 networkTest("machines: protected mode", import.meta.url, async (network) => {
   await using directory = await TempDirectory.make();

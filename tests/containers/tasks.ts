@@ -1,0 +1,157 @@
+/** The manual's tasks in Kubernetes, in the order in which they run. Each begins with the release as the last has left it. */
+
+import { assert, assertEquals, assertMatch, assertNotEquals, assertNotMatch } from "@std/assert";
+import { eventually } from "../e2e/harness/process.ts";
+import { run } from "../e2e/harness/system.ts";
+import { PROJECT } from "./engine.ts";
+import { FIRST_PASSWORD, type Release, SMALL_PODS } from "./release.ts";
+
+/** The commit of kv 0.8. */
+const LAST_RELEASE = "6870f8dd";
+const NEW = "second-password";
+
+export const TASKS: Readonly<Record<string, (release: Release) => Promise<void>>> = {
+  async "the install"(release) {
+    const placeholders = { "image=REGISTRY/kv:TAG": SMALL_PODS, "PASSWORD": FIRST_PASSWORD };
+    assertMatch(await release.follow("Kubernetes", placeholders), /Phase: +Succeeded/);
+    await release.run("kubectl delete pod kv-test");
+    await release.settled();
+  },
+
+  async "upgrades that cannot work are refused"(release) {
+    await release.assertRefused("--set fullnameOverride=other", /without the data.*fullnameOverride=kv/);
+    await release.assertRefused("--set tlsSecret=kv-tls", /tlsTransition=true/);
+    await release.assertRefused(
+      "--set storage.size=40Gi",
+      /patch pvc data-kv-0 data-kv-1 data-kv-2 .*\n.*orphan/,
+    );
+    await release.assertRefused("--set storage.size=1Gi", /cannot shrink/);
+    const notes = await release.upgrade("--dry-run=server --set storage.size=20480Mi,auth.password=x");
+    assertMatch(notes, /ignores them: auth \(use passwordSecret\)/);
+    assertNotMatch(notes, /delete pod/);
+  },
+
+  async "a setting, and a user"(release) {
+    await release.run("kubectl create secret generic shop --from-literal=password='a b'");
+    const user = "--set users.shop.passwordSecret=shop,users.shop.rules='~shop:* +@all -@dangerous'";
+    await release.rolling(() =>
+      release.follow("Change a setting", { "--reuse-values": `--reuse-values ${user}` })
+    );
+    assertMatch(await release.writer.ask("CONFIG", "GET", "notify-keyspace-events"), /\n(xE|Ex)$/);
+    const asShop = (...words: string[]) =>
+      release.writer.ask("--user", "shop", "-a", "a b", ...words).catch(String);
+    assertEquals(await asShop("SET", "shop:a", "1"), "OK");
+    for (const words of [["GET", "other"], ["FLUSHALL"]]) assertMatch(await asShop(...words), /NOPERM/);
+  },
+
+  async "a new password, while a pod loses its volume"(release) {
+    await release.rolling(async () => {
+      await release.follow("Change the password", { NEW }, 0);
+      await release.follow("Replace a volume");
+    });
+    release.writer.password = NEW;
+    await release.rolling(() => release.follow("Change the password", {}, 1));
+    assertMatch(await release.writer.ask("AUTH", FIRST_PASSWORD).catch(String), /WRONGPASS/);
+  },
+
+  async "larger volumes"(release) {
+    const pods = await release.fields("pods", ".metadata.uid");
+    await release.rolling(() => release.follow("Enlarge the volumes"));
+    assertEquals(await release.fields("pods", ".metadata.uid"), pods);
+    assertEquals(await release.fields("pvc", ".spec.resources.requests.storage"), Array(3).fill("40Gi"));
+    const template = ".spec.volumeClaimTemplates[0].spec.resources.requests.storage";
+    assertEquals(await release.fields("statefulset", template), ["40Gi"]);
+  },
+
+  async "the drain of the primary's node"(release) {
+    const { NODE } = await release.primary();
+    await release.rolling(async () => assertMatch(await release.follow("Drain a node", { NODE }), /evicted/));
+  },
+
+  async "the death of the primary's node"(release) {
+    const { NODE, POD } = await release.primary();
+    const nodes = await release.fields("pods", ".spec.nodeName");
+    assertEquals(nodes.filter((name) => name === NODE).length, 1, "the node has one pod");
+    await release.writer.during(async () => {
+      await release.engine.docker("kill", NODE);
+      await release.follow("A dead node", { NODE, POD });
+      await release.settled();
+    });
+    await release.engine.docker("start", NODE);
+    await release.run(`kubectl taint node ${NODE} node.kubernetes.io/out-of-service-`);
+  },
+
+  async "kubectl scale names the way, which is growth to five"(release) {
+    await release.rolling(async () => {
+      await release.run("kubectl scale statefulset kv --replicas=5");
+      await release.logs("kv-3", /helm upgrade kv .*replicas=/);
+      await release.follow("Grow");
+    }, 5);
+  },
+
+  async "shrinking to three"(release) {
+    await release.writer.during(() => release.follow("Shrink").then(() => release.settled()));
+  },
+
+  async "all pods stop"(release) {
+    await release.writer.during(async () => {
+      await release.run("kubectl delete pod -l app.kubernetes.io/name=kv");
+      const lookUp = "for i in 0 1 2; do getent hosts kv-$i.kv-peers | cut -d ' ' -f 1; done";
+      await eventually("the names resolve", async () => {
+        const resolved = await release.run('kubectl exec client -- sh -c "$1"', lookUp);
+        return resolved.split("\n").length === 3 &&
+          resolved === (await release.fields("pods", ".status.podIP")).join("\n");
+      }, 1000);
+      const resolvedMs = performance.now();
+      await eventually("a write succeeds", () => release.writer.ask("SET", "a", "1"), 500);
+      console.log(`service returned ${Math.round(performance.now() - resolvedMs)} ms after the names`);
+      await release.settled();
+    });
+  },
+
+  async "TLS is turned on"(release) {
+    await release.rolling(() => release.follow("Turn TLS on", {}, 0));
+    release.writer.ca = Deno.readTextFileSync(`${release.engine.workspace}/project/certs/node/ca.crt`);
+    await release.rolling(() => release.follow("Turn TLS on", {}, 1));
+    assertNotEquals(
+      (await release.engine.attempt(`kubectl exec client -- redis-cli -e -h kv -a ${NEW} ping`)).code,
+      0,
+    );
+    await release.assertRefused("--set tlsSecret=", /cannot turn it off/);
+    await release.run("helm test kv && kubectl delete pod kv-test");
+  },
+
+  async "shrinking to one pod, which kubectl scale does not multiply"(release) {
+    await release.writer.during(() => release.follow("Shrink to one pod").then(() => release.settled(1)));
+    await release.run("kubectl scale statefulset kv --replicas=2");
+    await release.logs("kv-1", /has one server.*helm upgrade kv/);
+    await release.run("kubectl scale statefulset kv --replicas=1");
+    await release.settled(1);
+  },
+
+  async "growth from one pod"(release) {
+    await release.writer.during(async () => {
+      assertMatch(await release.follow("Grow from one pod"), /kubectl -n default delete pod kv-0/);
+      await release.settled();
+    });
+  },
+};
+
+/** Installs the chart of the last release, and upgrades it in place. It begins without a release. */
+export async function upgradeFromLastRelease(release: Release): Promise<void> {
+  const archive = `${release.engine.workspace}/chart.tar`;
+  run("git", "-C", PROJECT, "archive", `--output=${archive}`, LAST_RELEASE, "scripts/helm");
+  await release.run(
+    `tar -C ~ -xf ~/chart.tar
+    kubectl create secret generic old --from-literal=password=${FIRST_PASSWORD}
+    helm install kv ~/scripts/helm --set ${SMALL_PODS},passwordSecret=old,typo=1 --wait`,
+  );
+  const claims = await release.fields("pvc", ".metadata.uid");
+  await release.writer.during(async () => {
+    assertMatch(await release.upgrade(""), /ignores them: typo/);
+    await release.run("kubectl rollout status statefulset/kv");
+    await release.settled();
+  });
+  assertEquals(await release.fields("pvc", ".metadata.uid"), claims);
+  assert((await release.fields("pods", ".spec.containers[0].lifecycle")).every((each) => each !== ""));
+}
