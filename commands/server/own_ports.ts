@@ -7,7 +7,7 @@ import { isProtected } from "./listeners.ts";
 import { writeOperatorPassword } from "../../core/cluster/operator_password.ts";
 import { hostOf } from "../../core/console/same_site.ts";
 import { boundHost } from "../../core/frontend/config/values.ts";
-import { isLoopback, joinAddress, splitAddress } from "../../core/platform/address.ts";
+import { isLoopback, joinAddress, splitAddress, unmapped } from "../../core/platform/address.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
 import { messageOf } from "../../core/platform/errors.ts";
 import type { Machine } from "../../core/server/machine.ts";
@@ -98,5 +98,5 @@ function listensOnLoopback({ conf }: Plan): boolean {
 
 /** Whether the host is a loopback address, also in the IPv4-mapped form that a socket at `::` reports. */
 function isLoopbackHost(host: string): boolean {
-  return isLoopback(joinAddress({ host: host.replace(/^::ffff:(?=\d+\.)/i, ""), port: 0 }));
+  return isLoopback(joinAddress({ host: unmapped(host), port: 0 }));
 }

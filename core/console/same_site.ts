@@ -1,6 +1,7 @@
 /** Keeps other web sites from reading keys through the browser of somebody who can reach the HTTP port. */
 
 import type { HttpRequest } from "./http.ts";
+import { unmapped } from "../platform/address.ts";
 
 /**
  * Matches the host names of loopback. No other site can be served under them, and through tunnels and containers they
@@ -10,7 +11,7 @@ const LOOPBACK = /^(localhost|127(\.\d{1,3}){3}|\[::1\])$/;
 
 /** The host of a Host header, an address or a bare IP address, in the form that browsers send. */
 export function hostOf(authority: string): string | undefined {
-  const plain = authority.replace(/^::ffff:(?=\d+\.)/i, "");
+  const plain = unmapped(authority);
   const url = URL.parse(`http://${plain}`) ?? URL.parse(`http://[${plain}]`);
   return url === null || /[@/\\?#]/.test(authority) ? undefined : url.hostname;
 }

@@ -90,6 +90,11 @@ export function isLoopback(address: Address): boolean {
   return /^(127\..*|::1|localhost)$/i.test(splitAddress(address).host);
 }
 
+/** Removes the prefix with which a socket at `::` reports an IPv4 address. */
+export function unmapped(host: string): string {
+  return host.replace(/^::ffff:(?=\d+\.)/i, "");
+}
+
 /** The entries of a list of addresses. Commas, semicolons and whitespace separate them. */
 export function addressEntries(text: string): string[] {
   return text.split(/[\s,;]+/).filter((entry) => entry !== "");

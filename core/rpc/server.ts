@@ -11,7 +11,7 @@ import {
 } from "@grpc/grpc-js";
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
-import { joinAddress } from "../platform/address.ts";
+import { joinAddress, unmapped } from "../platform/address.ts";
 import { assert, known } from "../platform/assert.ts";
 import { identityOf, type PeerCertificate } from "../platform/certificates.ts";
 import { KvError, UnreachableError } from "../platform/errors.ts";
@@ -397,7 +397,8 @@ export class RpcServer implements Services {
    * Describes the caller for the audit log. Without TLS, a caller that is not a machine of the cluster has logged in as
    * the default user.
    */
-  #actorOf({ connection: client, claims }: Origin, { name }: Caller): Actor {
+  #actorOf({ connection, claims }: Origin, { name }: Caller): Actor {
+    const client = unmapped(connection);
     const actsAs = parseActingToken(claims.token)?.name;
     const isServer = (this.options.certificates !== undefined && !claims.isPlain) ||
       this.access.credentials?.isMachine(claims.token);

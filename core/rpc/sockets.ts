@@ -2,7 +2,7 @@
 
 import { connect as connectTcp, createServer, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
-import { joinAddress, splitAddress } from "../platform/address.ts";
+import { joinAddress, splitAddress, unmapped } from "../platform/address.ts";
 import { checkServerName, SERVER_NAME, type ServerCertificates } from "../platform/certificates.ts";
 import { verifiedServer } from "../platform/certificates/verification.ts";
 import type { Address, Clock, Listener } from "../platform/ports.ts";
@@ -220,5 +220,5 @@ function isConnected(socket: Socket): boolean {
  * IPv6 form.
  */
 function addressOf(host = "?", port = 0): Address {
-  return joinAddress({ host: host.replace(/^::ffff:(?=\d+\.)/, ""), port });
+  return joinAddress({ host: unmapped(host), port });
 }

@@ -7,7 +7,7 @@ import { PROJECT } from "./engine.ts";
 export function examplesOf(heading: string, placeholders: Readonly<Record<string, string>> = {}): string[] {
   const page = Deno.readTextFileSync(`${PROJECT}/commands/manual/containers.md`);
   const section = page.split(/^#+ /m).find((each) => each.startsWith(`${heading}\n`));
-  assert(section !== undefined, `containers.md has no heading "${heading}"`);
+  assert(section !== undefined, `the page on containers has no heading "${heading}"`);
   const filled = (text: string) =>
     Object.entries(placeholders).reduce((result, [name, value]) => result.replaceAll(name, value), text);
   return [...section.matchAll(/^```\w+\n(.*?)^```$/gms)].map(([, text]) => filled(text!));

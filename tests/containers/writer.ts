@@ -41,7 +41,7 @@ export class Writer {
    * errors. It prints the longest pauses, which depend on the machine, and so are not asserted.
    */
   async during(task: () => Promise<unknown>): Promise<string[]> {
-    const deno = `sh -c 'exec /opt/kv/kv/*/deno eval --no-config -- "$@"' deno`;
+    const deno = `sh -c 'exec /opt/kv/kv/*/deno eval --no-config "$@"' deno`;
     const child = this.engine.spawn(`${this.enter} ${deno} "$@"`, PROGRAM, this.host, this.password, this.ca);
     const outcomes: Outcome[] = [];
     const complaints = new Response(child.stderr).text();
