@@ -63,11 +63,6 @@ export const TASKS: Readonly<Record<string, (release: Release) => Promise<void>>
     assertEquals(await release.fields("statefulset", template), ["40Gi"]);
   },
 
-  async "the drain of the primary's node"(release) {
-    const { NODE } = await release.primary();
-    await release.rolling(async () => assertMatch(await release.follow("Drain a node", { NODE }), /evicted/));
-  },
-
   async "the death of the primary's node"(release) {
     const { NODE, POD } = await release.primary();
     const nodes = await release.fields("pods", ".spec.nodeName");
@@ -79,6 +74,12 @@ export const TASKS: Readonly<Record<string, (release: Release) => Promise<void>>
     });
     await release.engine.docker("start", NODE);
     await release.run(`kubectl taint node ${NODE} node.kubernetes.io/out-of-service-`);
+  },
+
+  // It comes second, since either task may leave two pods on one node.
+  async "the drain of the primary's node"(release) {
+    const { NODE } = await release.primary();
+    await release.rolling(async () => assertMatch(await release.follow("Drain a node", { NODE }), /evicted/));
   },
 
   async "kubectl scale names the way, which is growth to five"(release) {
