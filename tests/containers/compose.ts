@@ -52,11 +52,11 @@ export async function runCompose(engine: Engine): Promise<void> {
     await healthy();
   });
 
-  // The manual's lines, in one shell. Its ten minutes are shortened to the moment before the mistake.
+  const [mark, restore] = examplesOf("Undo a mistake");
   await writer.ask("SET", "kept", "yes");
-  await shell("docker compose exec kv1 kv archive mark before");
+  await shell(mark!);
   await writer.ask("FLUSHALL");
-  const [restore] = examplesOf("Undo a mistake", { '"10m ago"': "before" });
+  // All servers return at new addresses. The manual's lines must work in one shell, which has no password before them.
   await shell(`docker compose down --timeout 60; unset KV_REDIS_PASSWORD\n${up}${restore}`);
   assertEquals(await shell(`docker compose exec kv2 redis-cli -h redis -a ${PASSWORD} get kept`), "yes");
 }

@@ -101,6 +101,18 @@ const STEPS: Readonly<Record<string, (engine: Engine) => Promise<void>>> = {
     assertStringIncludes(await server.log(), "shutting down");
   },
 
+  async "it serves on a kernel without IPv6"(engine) {
+    const AF_INET6 = 10;
+    const EAFNOSUPPORT = 97;
+    const args = [{ index: 0, op: "SCMP_CMP_EQ", value: AF_INET6 }];
+    const syscalls = [{ names: ["socket"], args, action: "SCMP_ACT_ERRNO", errnoRet: EAFNOSUPPORT }];
+    const profile = `${engine.workspace}/no-ipv6.json`;
+    Deno.writeTextFileSync(profile, JSON.stringify({ defaultAction: "SCMP_ACT_ALLOW", syscalls }));
+    await using server = await Container.healthy(engine, [`--security-opt=seccomp=${profile}`, IMAGE]);
+    assertEquals(await server.askFromOutside("PING"), "PONG");
+    assertStringIncludes(await server.log(), "http://0.0.0.0:9780/");
+  },
+
   async "a front end without a cluster is not healthy"(engine) {
     await using proxy = await Container.run(engine, [STANDALONE_IMAGE, "redis"]);
     await settles("it listens", async () => assertMatch(await proxy.log(), /^ready redis/m), 500);

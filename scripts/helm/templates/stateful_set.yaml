@@ -15,7 +15,8 @@ spec:
   replicas: {{ int $values.replicas }}
   # No pod gets ready before the others run.
   podManagementPolicy: Parallel
-  minReadySeconds: 10
+  # With the pause before a stop, a pod has been ready for 10 s when the next one stops.
+  minReadySeconds: 5
   selector:
     matchLabels: {{ include "kv.selector" . }}
   template:
