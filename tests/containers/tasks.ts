@@ -9,6 +9,8 @@ import { FIRST_PASSWORD, type Release, SMALL_PODS } from "./release.ts";
 /** The commit of kv 0.8. */
 const LAST_RELEASE = "6870f8dd";
 const NEW = "second-password";
+/** The change to an example that the manual asks for after `kubectl scale`. */
+const AFTER_SCALE = { "--reuse-values": "--reuse-values --force-conflicts" };
 
 export const TASKS: Readonly<Record<string, (release: Release) => Promise<void>>> = {
   async "the install"(release) {
@@ -86,12 +88,12 @@ export const TASKS: Readonly<Record<string, (release: Release) => Promise<void>>
     await release.rolling(async () => {
       await release.run("kubectl scale statefulset kv --replicas=5");
       await release.logs("kv-3", /helm upgrade kv .*replicas=/);
-      await release.follow("Grow");
+      assertMatch(await release.follow("Grow"), /needs --force-conflicts/);
     }, 5);
   },
 
   async "shrinking to three"(release) {
-    await release.writer.during(() => release.follow("Shrink").then(() => release.settled()));
+    await release.writer.during(() => release.follow("Shrink", AFTER_SCALE).then(() => release.settled()));
   },
 
   async "all pods stop"(release) {
@@ -132,7 +134,10 @@ export const TASKS: Readonly<Record<string, (release: Release) => Promise<void>>
 
   async "growth from one pod"(release) {
     await release.writer.during(async () => {
-      assertMatch(await release.follow("Grow from one pod"), /kubectl -n default delete pod kv-0/);
+      assertMatch(
+        await release.follow("Grow from one pod", AFTER_SCALE),
+        /kubectl -n default delete pod kv-0/,
+      );
       await release.settled();
     });
   },

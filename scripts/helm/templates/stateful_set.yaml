@@ -45,7 +45,7 @@ spec:
             - -c
             - |
               [ "$POD" != {{ $name }}-0 ] || exec kv entrypoint "$@"
-              echo "kv: this release has one server. Scale back to 1, and grow it with: helm upgrade {{ .Release.Name }} CHART --reuse-values --set replicas=3" >&2
+              echo "kv: this release has one server. Scale back to 1, and grow it with: helm upgrade {{ .Release.Name }} CHART --reuse-values --set replicas=3 (Helm 4 also needs --force-conflicts)" >&2
               exit 2
             - kv
           {{- else }}
