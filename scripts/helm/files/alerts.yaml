@@ -51,6 +51,12 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $value }} slots have fewer in-sync replicas than the replication factor"
+      - alert: KvFollowerFarBehind
+        expr: max by (follower) (kv_follower_catch_up_seconds) > 10
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "If another replica fails, writes pause for {{ $value | humanizeDuration }} while {{ $labels.follower }} catches up"
       - alert: KvDiskFillsUp
         expr: |
           kv_disk_free_bytes < 3 * kv_disk_reserve_bytes
