@@ -28,7 +28,7 @@ import { fnv1a32 } from "../ring/keys.ts";
  * The most memory that the items of a collection may take if it is to be built: as a share of the budget, and in bytes.
  * Building takes up to four times as much.
  */
-const BUILT_MAX = { share: 1 / 24, bytes: 16 << 20 };
+const BUILT_MAX = { share: 1 / 24, bytes: 256 << 20 };
 /** The number of bits in a {@link KeyFilter}. */
 const FILTER_BITS = 1 << 26;
 

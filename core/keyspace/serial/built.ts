@@ -1,18 +1,19 @@
 /** Builds the rows of a new key from its items, without running commands. They have the format that commands give them. */
 
 import type { Item, Part } from "./parts.ts";
+import { newBytes, newFloats, writeBinary } from "../../platform/bytes.ts";
 import type { Context } from "../context.ts";
 import { encodedValue } from "../drafts.ts";
+import { sortedOrder } from "../order.ts";
+import { flipped, MemberEntries, MemberList } from "../redis/members/member_list.ts";
 import { doubleOf } from "../redis/numbers.ts";
-import { compareScored, entryOf, indexValueOf } from "../redis/zsets/encoding.ts";
 import { type Row, RowType } from "../rows.ts";
 import type { Steps } from "../steps.ts";
 import { flatBytesMax } from "../thresholds.ts";
 import { Collection, encodeHead } from "../tree/collection.ts";
-import { keyOf, type Member, Members } from "../tree/member_map.ts";
-import { decodeUint, type Entry } from "../tree/page.ts";
+import { HASH_BYTES, HASHED, hashOf, hashOfBytes, isShort, LISTED_MAX } from "../tree/member_map.ts";
+import { writeUint32 } from "../tree/page.ts";
 import type { PageSource } from "../tree/pages.ts";
-import type { Tree } from "../tree/tree.ts";
 
 export type BuildLimits = Pick<Context["limits"], "pieceBytes" | "valueBytesMax">;
 
@@ -32,6 +33,8 @@ export interface BuiltKey {
 }
 
 const NO_PAGES: BuiltValue["pages"] = [];
+/** Nothing limits the work of a load. */
+const NO_FUEL = { spend: () => {} };
 /** The number of items that one step looks at. */
 const STEP_ITEMS = 2048;
 
@@ -63,7 +66,7 @@ export function* buildCollection(
 
 /** The source of new collections, whose pages are all in memory. */
 export function newPagesSource({ pieceBytes }: BuildLimits, random: () => number): PageSource {
-  return { pieceBytes, random, read: () => undefined, spend: () => {} };
+  return { pieceBytes, random, read: () => undefined, spend: NO_FUEL.spend };
 }
 
 class NewCollection extends Collection {
@@ -93,44 +96,81 @@ const BUILDS: Partial<Record<Part["type"], Build>> = {
 };
 
 function* fillList({ tree }: Collection, items: readonly Item[]): Steps<boolean> {
-  yield* append(tree, items.map(({ words }) => ({ key: "", value: words[0]! })));
+  const valueAt = (index: number) => items[index]!.words[0]!;
+  yield* tree.fill({
+    length: items.length,
+    keyBytes: () => 0,
+    valueBytes: (index) => valueAt(index).length,
+    write: (index, into, at) => writeText(valueAt(index), into, at),
+  });
   return true;
 }
 
 function* fillMembers(collection: Collection, items: readonly Item[]): Steps<boolean> {
-  const members = items.map(({ words }) => ({ name: words[0]!, value: words[1] ?? "" }));
-  if (hasRepeats(inHashOrder(members))) return false;
-  yield* new Members(collection).setAll(members, true);
+  const hashes = newFloats(items.length);
+  let isListed = items.length <= LISTED_MAX;
+  for (let i = 0; i < items.length; i++) {
+    const { words } = items[i]!;
+    isListed &&= isShort({ name: words[0]!, value: words[1] ?? "" });
+    hashes[i] = hashOf(words[0]!);
+    if ((i + 1) % STEP_ITEMS === 0) yield;
+  }
+  const order = yield* sortedOrder(
+    NO_FUEL,
+    hashes,
+    (a, b) => compareTexts(items[a]!.words[0]!, items[b]!.words[0]!),
+  );
+  if (yield* hasRepeats(items, order)) return false;
+  if (!isListed) collection.header = HASHED;
+  const wordsAt = (index: number) => items[isListed ? index : order[index]!]!.words;
+  yield* collection.tree.fill({
+    length: items.length,
+    keyBytes: (index) => (isListed ? 0 : HASH_BYTES) + wordsAt(index)[0]!.length,
+    valueBytes: (index) => wordsAt(index)[1]?.length ?? 0,
+    write: (index, into, at) => {
+      if (!isListed) at = writeUint32(hashes[order[index]!]!, into, at);
+      for (const word of wordsAt(index)) at = writeText(word, into, at);
+      return at;
+    },
+  });
   return true;
 }
 
 function* fillSortedSet({ tree, index }: Collection, items: readonly Item[]): Steps<boolean> {
-  const members = items.map(({ words }) => ({ name: words[0]!, score: doubleOf(words[1]!)! }));
-  // Whether such a score keeps its sign depends on the other members.
-  if (members.some(({ score }) => Object.is(score, -0))) return false;
-  const byHash = inHashOrder(members.map(({ name, score }) => ({ name, value: indexValueOf(score) })));
-  if (hasRepeats(byHash)) return false;
-  yield* append(tree, members.sort(compareScored).map(entryOf));
-  if (tree.root.height > 0) yield* append(index, byHash);
+  const members = new MemberList(NO_FUEL);
+  const bytes = newBytes(items.reduce((sum, { words }) => sum + words[0]!.length, 0));
+  let nameAt = 0;
+  for (const { words } of items) {
+    const score = doubleOf(words[1]!)!;
+    // Whether such a score keeps its sign depends on the other members.
+    if (Object.is(score, -0)) return false;
+    const nameEnd = writeText(words[0]!, bytes, nameAt);
+    members.add({ bytes, nameAt, nameEnd, order: flipped(hashOfBytes(bytes, nameAt, nameEnd)) }, score);
+    nameAt = nameEnd;
+    if (members.length % STEP_ITEMS === 0) yield;
+  }
+  const byHash = yield* MemberEntries.of(members, "index");
+  if (yield* hasRepeats(items, byHash.order)) return false;
+  yield* tree.fill(yield* MemberEntries.of(members, "by-score"));
+  if (tree.root.height > 0) yield* index.fill(byHash);
   return true;
 }
 
-function inHashOrder(members: readonly Member[]): Entry[] {
-  const entries = members.map(({ name, value }) => {
-    const key = keyOf(name);
-    // The start of the hash is a small integer, which compares much faster than a string.
-    return { key, value, order: decodeUint(key, 0, 3) };
-  });
-  return entries.sort((a, b) => a.order - b.order || (a.key < b.key ? -1 : 1));
-}
-
-function hasRepeats(sorted: readonly Entry[]): boolean {
-  return sorted.some(({ key }, i) => i > 0 && key === sorted[i - 1]!.key);
-}
-
-function* append(tree: Tree, entries: readonly Entry[]): Steps<void> {
-  for (let from = 0; from < entries.length; from += STEP_ITEMS) {
-    if (from > 0) yield;
-    tree.insertAt(from, entries.slice(from, from + STEP_ITEMS));
+/** Whether two items have the same name. In `order`, such items are neighbors. */
+function* hasRepeats(items: readonly Item[], order: Int32Array): Steps<boolean> {
+  for (let i = 1; i < order.length; i++) {
+    if (items[order[i - 1]!]!.words[0] === items[order[i]!]!.words[0]) return true;
+    if (i % STEP_ITEMS === 0) yield;
   }
+  return false;
+}
+
+function compareTexts(a: string, b: string): number {
+  return a < b ? -1 : Number(a > b);
+}
+
+/** Writes a binary string, and returns the offset after it. */
+function writeText(text: string, into: Uint8Array, at: number): number {
+  writeBinary(text, into, at);
+  return at + text.length;
 }

@@ -9,7 +9,7 @@ export const FIRST_LOAD_MUTANTS: readonly Mutant[] = [
     [
       "first load: a repeated member is stored twice",
       "keyspace/serial/built.ts",
-      "if (hasRepeats(byHash)) return false;",
+      "if (yield* hasRepeats(items, byHash.order)) return false;",
       "",
       "a sorted set has a member twice",
     ],

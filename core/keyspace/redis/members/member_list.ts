@@ -200,7 +200,7 @@ export class MemberEntries implements EntrySource {
 
   private constructor(
     private readonly list: MemberList,
-    private readonly order: Int32Array,
+    readonly order: Int32Array,
     private readonly tree: "set" | "index" | "by-score",
   ) {
     this.length = order.length;
