@@ -23,8 +23,9 @@ Deno.test("lua: a variadic function gets stack for two copies of its parameters"
   const parameters = 190;
   const valueBytes = 16;
   const names = Array.from({ length: parameters }, (_, n) => `p${n}`);
+  // The function does nothing that would make the stack grow later.
   const script = `
-    local thread = coroutine.create(function(${names}, ...) return select('#', ...) end)
+    local thread = coroutine.create(function(${names}, ...) if p0 then return ... end end)
     collectgarbage('stop')
     local before = collectgarbage('count')
     coroutine.resume(thread)
