@@ -116,9 +116,12 @@ export class Stopwatch {
   /** Notes that a command begins. One that a script calls is not among the unit's own, and counts as the script. */
   called(args: Args): void {
     if (args !== this.calls[this.#begun]) return;
-    this.#lap();
+    // A series of one command needs no reading of the clock.
+    if (this.#current === undefined || args[0] !== this.calls[this.#begun - 1]![0]) {
+      this.#lap();
+      this.#current = this.times.tallyOf(nameOf(args));
+    }
     this.#begun++;
-    this.#current = this.times.tallyOf(nameOf(args));
     this.#current.runs += this.#weight;
   }
 

@@ -56,6 +56,13 @@ Deno.test("running times: a slow command is timed at each run, however many fast
   assertEquals(of("zunionstore"), { command: "zunionstore", runs: 10, microseconds: 55_000 });
 });
 
+Deno.test("running times: a series of one command is timed as a whole", () => {
+  const { clock, run, of } = meter();
+  run(["hget", 1], ["hget", 2], ["hget", 3], ["del", 4]);
+  assertEquals([of("hget").runs, of("hget").microseconds, of("del").microseconds], [3, 6000, 4000]);
+  assertEquals(clock.readings, 3);
+});
+
 Deno.test("running times: a pause does not count, and a script's calls count as the script", () => {
   const { clock, times } = meter();
   const unit = { ...newUnit([["eval", "", "0"]]), isLong: true };
