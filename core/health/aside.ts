@@ -68,7 +68,8 @@ function effectOf(view: ClusterView, ref: NodeRef): string {
   }
   const isNeeded = view.ring.slots.some(({ isr }) => isr.some((member) => sameRef(member, ref)));
   if (isNeeded) return "Writes still wait for it where too few other replicas are in sync";
-  const backlog = backlogText(view, ref, "If another replica fails, writes pause while it catches up, for");
+  const cost = view.replyOf(ref)?.minInSync === 1 ? "writes have one replica" : "writes pause";
+  const backlog = backlogText(view, ref, `If another replica fails, ${cost} while it catches up, for`);
   return `Writes go on without it, with one replica fewer${backlog}`;
 }
 

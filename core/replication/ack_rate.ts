@@ -19,11 +19,13 @@ export class AckRate {
   }
 
   /**
-   * Returns how long the follower would take for this many bytes, or undefined if it has never acknowledged any.
-   * `waitingMs` is the time for which the next acknowledgement has been due, so the result grows while a disk hangs.
+   * Returns how long the follower would take for this many bytes. `waitingMs` is the time for which the next
+   * acknowledgement has been due, so the result grows while a disk hangs. If the follower has acknowledged nothing yet,
+   * that time is the only estimate, and without it there is none.
    */
   msFor(bytes: number, waitingMs: number): number | undefined {
     if (bytes === 0) return 0;
-    return this.#bytes === 0 ? undefined : bytes * (this.#busyMs + waitingMs) / this.#bytes;
+    if (this.#bytes > 0) return bytes * (this.#busyMs + waitingMs) / this.#bytes;
+    return waitingMs > 0 ? waitingMs : undefined;
   }
 }

@@ -80,10 +80,14 @@ export function nextChange(
   const isSuperfluous = ({ ref }: Progress) => superfluous.some((other) => sameRef(other, ref));
   const next = nextToJoin(facts, wanted, limits, nowMs);
   // The last follower leaves only after its replacement has joined, so that no write is on one disk alone.
-  const replacesLast = next !== undefined && ringMembers <= IN_SYNC_MIN_WITHOUT_SICK;
+  const isLast = ringMembers <= IN_SYNC_MIN_WITHOUT_SICK;
+  const isReplacementNear = wanted.mayBeLate?.some((each) => !each.inRing && each.isNear(due, nowMs)) ??
+    false;
+  const awaitsReplacement = (member: Progress) =>
+    next !== undefined || (isReplacementNear && member.isDown(nowMs) && !member.blocksReads(nowMs));
   const isSpare = ringMembers > minInSync;
   for (const follower of followers) {
-    if (!follower.counts || (follower.inRing && replacesLast)) continue;
+    if (!follower.counts || (follower.inRing && isLast && awaitsReplacement(follower))) continue;
     const isNeeded = follower.inRing && !isSpare;
     if (isNeeded && (retiring || !follower.blocksReads(nowMs))) continue;
     // Only a ring with a higher isrSeq voids a proposal, and a removal brings one.

@@ -388,6 +388,12 @@ export class Progress {
     return this.ackedLsn < due.through(nowMs, STALLED_MS);
   }
 
+  /** Whether the follower answers, and is so little behind that it could join before a member {@link blocksReads}. */
+  isNear(due: Pick<DueMarks, "through">, nowMs: number): boolean {
+    return this.phase === "streaming" && this.inTouchUntilMs > nowMs && !this.isStopping &&
+      this.ackedLsn >= due.through(nowMs, NEEDED_MEMBER_MS);
+  }
+
   /**
    * Whether the follower may join the in-sync set. One whose leases arrive expired would slow all reads, so it joins
    * only with `mayBeLate`.

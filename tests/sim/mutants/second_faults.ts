@@ -29,8 +29,14 @@ export const SECOND_FAULT_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core/replication", { test, filter: "also if minInSync is 1" }, [[
     "second fault: the last follower leaves before the straggler joins",
     "changes.ts",
-    "(follower.inRing && replacesLast)",
+    "(follower.inRing && isLast && awaitsReplacement(follower))",
     "false",
+    "writes are on one disk alone",
+  ], [
+    "second fault: a dead follower does not wait for a straggler that is a moment behind",
+    "changes.ts",
+    "isReplacementNear && member",
+    "false && member",
     "writes are on one disk alone",
   ]]),
   ...mutantsOf("core/replication", { test, filter: "the much faster one" }, [[

@@ -74,14 +74,16 @@ for (const [name, slowness] of Object.entries(SLOWNESSES)) {
   });
 }
 
-Deno.test("second faults: a dead follower leaves after the straggler has joined, also if minInSync is 1", async () => {
-  const { stage, other, isReplaced } = await besideStraggler(SLOWNESSES["a slow disk"]!, { minInSync: 1 });
-  const sizes = new Set<number>();
-  stage.cluster.clients[0]!.clock!.every(1, () => sizes.add(stage.inSync(0).length));
-  other.kill("process");
-  await isReplaced(3000);
-  assertEquals([...sizes].toSorted(), [2, 3]);
-});
+for (const [name, slowness] of Object.entries(SLOWNESSES)) {
+  Deno.test(`second faults: a dead follower leaves after a straggler with ${name} has joined, also if minInSync is 1`, async () => {
+    const { stage, other, isReplaced } = await besideStraggler(slowness, { minInSync: 1 });
+    const sizes = new Set<number>();
+    stage.cluster.clients[0]!.clock!.every(1, () => sizes.add(stage.inSync(0).length));
+    other.kill("process");
+    await isReplaced(3000);
+    assertEquals([...sizes].toSorted(), [2, 3]);
+  });
+}
 
 Deno.test("second faults: of two stragglers, the much faster one is in sync", async () => {
   const { three, other, isReplaced } = await besideStraggler(lateBy(200));
