@@ -14,7 +14,7 @@ import { decodeRunningTimes, encodeRunningTimes, runningTimesOf } from "../diagn
 import { Stats } from "../stats.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { wrongArity } from "../../keyspace/redis/errors.ts";
-import { matchesGlob } from "../../keyspace/redis/glob.ts";
+import { nameFilter, PATTERN_BYTES_MAX } from "./name_patterns.ts";
 import { parseInteger } from "../../keyspace/redis/numbers.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
 import { binaryFromText, bytesFromBinary } from "../../platform/bytes.ts";
@@ -67,7 +67,7 @@ function askedBy(args: Args): (readonly [spelling: string, name: ParameterName])
   const patterns = args.slice(2).map((pattern) => pattern.toLowerCase());
   return patterns.length === 1 && SPELLINGS.has(patterns[0]!)
     ? [[patterns[0]!, SPELLINGS.get(patterns[0]!)!] as const]
-    : [...SPELLINGS].filter(([spelling]) => patterns.some((each) => matchesGlob(each, spelling)));
+    : [...SPELLINGS].filter(([spelling]) => patterns.some((each) => nameFilter(each)(spelling)));
 }
 
 /** The parameters of the ring for which CONFIG GET goes by the server's own settings until the ring is known. */
@@ -76,6 +76,7 @@ const SHOWN_WHILE_LOADING: readonly ParameterName[] = ["databases", "replica-rea
 /** Whether this CONFIG call can be answered while the server still loads its data. */
 function needsNoCluster(session: ClientSession, args: Args): boolean {
   return args[1]!.toLowerCase() === "get" && isVouchedFor(session) &&
+    args.every((word) => word.length <= PATTERN_BYTES_MAX) &&
     askedBy(args).every(([, name]) =>
       SHOWN_FROM_RING[name] === undefined || SHOWN_WHILE_LOADING.includes(name)
     );

@@ -15,7 +15,7 @@ import {
   keysOf,
   keySpecsOf,
 } from "../../keyspace/redis/command.ts";
-import { matchesGlob } from "../../keyspace/redis/glob.ts";
+import { nameFilter } from "./name_patterns.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
 import { CommandError, type Reply } from "../../keyspace/redis/reply.ts";
 import type { KeySpec } from "../../keyspace/redis/key_specs.ts";
@@ -152,7 +152,7 @@ function list(session: ClientSession, args: Args): Reply {
   const filter = new Map<string, (command: typeof all[number]) => boolean>([
     ["module", ({ module }) => module?.name.toLowerCase() === value],
     ["aclcat", ({ categories }) => categories.includes(value)],
-    ["pattern", ({ name }) => matchesGlob(value, name)],
+    ["pattern", ({ name }) => nameFilter(value)(name)],
   ]).get(kind);
   if (args.length !== 5 || option !== "filterby" || filter === undefined) throw syntaxError();
   return all.filter(filter).map(({ name }) => name);

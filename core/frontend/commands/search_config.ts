@@ -5,7 +5,7 @@ import { map, withSubcommands } from "./subcommands.ts";
 import { quotable } from "../errors.ts";
 import type { ClientSession, Outcome, SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
-import { matchesGlob } from "../../keyspace/redis/glob.ts";
+import { nameFilter } from "./name_patterns.ts";
 import { CommandError, type Reply } from "../../keyspace/redis/reply.ts";
 import { CURSOR_IDLE_MS_MAX, ROWS_MAX } from "../../keyspace/search/engine.ts";
 
@@ -19,7 +19,7 @@ const FIXED = {
 
 function get({ server, protocol }: ClientSession, args: Args): Reply {
   const all = { DEFAULT_DIALECT: server.parameters.get("search-default-dialect"), ...FIXED };
-  const pairs = Object.entries(all).filter(([name]) => matchesGlob(args[2]!.toUpperCase(), name))
+  const pairs = Object.entries(all).filter(([name]) => nameFilter(args[2]!.toUpperCase())(name))
     .map(([text, value]): Reply[] => [{ type: "status", text }, String(value)]);
   return protocol === 3 ? map(...pairs.flat()) : pairs;
 }

@@ -8,7 +8,7 @@ import { quotable } from "../errors.ts";
 import type { ClientSession } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
-import { matchesGlob } from "../../keyspace/redis/glob.ts";
+import { nameFilter } from "./name_patterns.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
 
 /**
@@ -51,12 +51,12 @@ export function setOptions(_session: ClientSession, _name: string, args: Args): 
 export function config(_session: ClientSession, [, , action = "", ...words]: Args): Reply {
   if (choice(action, ["get", "set"]) === "set") return accept(words, PARAMETERS);
   const asked = [...PARAMETERS].filter(([name]) =>
-    words.some((word) => matchesGlob(word.toLowerCase(), name))
+    words.some((word) => nameFilter(word.toLowerCase())(name))
   );
   return map(...asked.flat());
 }
 
 /** Answers SENTINEL RESET with the number of master names that match the pattern. It resets nothing. */
 export function reset({ server }: ClientSession, args: Args): Reply {
-  return server.sentinel.names.filter((name) => matchesGlob(args[2]!, name)).length;
+  return server.sentinel.names.filter(nameFilter(args[2]!)).length;
 }

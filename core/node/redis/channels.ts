@@ -86,10 +86,9 @@ export class Channels implements Subscribers {
     this.#deliveries.add({ bytes: 0, send });
   }
 
+  /** Tells those who subscribe to any pattern that they may have missed messages. */
   #reportGap(): void {
-    const audiences = this.#tables.values().flatMap((table) => table.values()).flatMap((counts) =>
-      counts.keys()
-    );
+    const audiences = this.#tables.get(Topic.PATTERN)!.values().flatMap((counts) => counts.keys());
     for (const audience of new Set(audiences)) audience.reportGap();
   }
 
@@ -214,12 +213,12 @@ export class Channels implements Subscribers {
       });
     };
     const send = () => this.#forEachMatch(channel, isSharded, key, search, sendTo);
-    this.#deliveries.add({ search, bytes: 1 + channel.length + text.length, send });
+    this.#deliveries.add({ search, bytes: channel.length + text.length, send });
   }
 
   /**
    * Calls `visit` for each subscription that matches the channel, if its user may receive the message. For a keyspace
-   * notification, the user must also be allowed to see `key`. `search` must have ended.
+   * notification, the user must also be allowed to see `key`.
    */
   #forEachMatch(
     channel: string,

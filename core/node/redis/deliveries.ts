@@ -9,7 +9,7 @@ const OWN_FUEL = 10;
 /** The fuel beyond that, which the messages of one turn share. */
 const TURN_FUEL = 5000;
 const STEP_FUEL = 500;
-/** When this many bytes wait, the messages come faster than they can be matched. */
+/** When the waiting deliveries take this much memory, the oldest must go at once. */
 const WAITING_BYTES_MAX = 16 << 20;
 /** What a waiting delivery takes in memory, besides its texts. */
 const DELIVERY_BYTES = 512;
@@ -18,9 +18,9 @@ const DELIVERY_BYTES = 512;
 export interface Delivery {
   /** Finds the patterns that match its channel, if any could. */
   readonly search?: PatternSearch | undefined;
-  /** The size of a message, or 0 for a reply that must follow the messages before it. */
+  /** The size of its channel and payload. */
   readonly bytes: number;
-  /** Sends it, once the search has ended. */
+  /** Sends it to the subscribers of its channel, and of the patterns that the search has found. */
   send(): void;
 }
 
@@ -33,8 +33,8 @@ export class Deliveries {
   /** What is left of `TURN_FUEL`. */
   #turnFuel = TURN_FUEL;
 
-  /** @param dropped is called when the waiting messages were too many, and are lost */
-  constructor(private readonly clock: Clock, private readonly dropped: () => void) {}
+  /** @param gaveUp is called when messages were sent before all patterns had been tried */
+  constructor(private readonly clock: Clock, private readonly gaveUp: () => void) {}
 
   /** Whether some messages have committed, and are not sent yet. */
   get isBehind(): boolean {
@@ -43,7 +43,7 @@ export class Deliveries {
 
   add(delivery: Delivery): void {
     if (!this.isBehind && this.#endsNow(delivery.search)) return delivery.send();
-    if (this.#waitingBytes > WAITING_BYTES_MAX) this.#drop();
+    this.#makeRoom();
     this.#waiting.add(delivery);
     this.#waitingBytes += DELIVERY_BYTES + delivery.bytes;
     if (!this.#isWorking) void this.#work();
@@ -58,13 +58,28 @@ export class Deliveries {
     return search.isDone;
   }
 
-  /** Drops the waiting messages. The replies among them are still sent, before the loss is reported. */
-  #drop(): void {
-    const replies = [...this.#waiting].filter(({ bytes }) => bytes === 0);
-    this.#waiting.clear();
-    this.#waitingBytes = 0;
-    for (const reply of replies) reply.send();
-    this.dropped();
+  /**
+   * Sends the oldest messages if too many wait. That holds their publishers up, as without a queue. If one step is not
+   * enough to match a message, all that wait are sent without further matching.
+   */
+  #makeRoom(): void {
+    for (const delivery of this.#waiting) {
+      if (this.#waitingBytes <= WAITING_BYTES_MAX) return;
+      if (delivery.search?.isDone === false) delivery.search.advance(STEP_FUEL);
+      if (delivery.search?.isDone === false) return this.#giveUp();
+      this.#send(delivery);
+    }
+  }
+
+  #giveUp(): void {
+    this.gaveUp();
+    for (const delivery of this.#waiting) this.#send(delivery);
+  }
+
+  #send(delivery: Delivery): void {
+    this.#waiting.delete(delivery);
+    this.#waitingBytes -= DELIVERY_BYTES + delivery.bytes;
+    delivery.send();
   }
 
   async #work(): Promise<void> {
@@ -77,9 +92,7 @@ export class Deliveries {
         search.advance(STEP_FUEL);
         if (pacer.isDue) await pacer.pause();
       }
-      if (!this.#waiting.delete(delivery)) continue;
-      this.#waitingBytes -= DELIVERY_BYTES + delivery.bytes;
-      delivery.send();
+      if (this.#waiting.has(delivery)) this.#send(delivery);
       if (pacer.isDue) await pacer.pause();
     }
     this.#isWorking = false;

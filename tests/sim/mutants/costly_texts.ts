@@ -57,8 +57,14 @@ export const COSTLY_TEXT_MUTANTS: readonly Mutant[] = [
   ], [
     "costly text: waiting messages are dropped silently",
     "deliveries.ts",
-    "    this.dropped();\n",
+    "    this.gaveUp();\n",
     "",
     "subscribers miss messages without knowing",
+  ], [
+    "costly text: a burst of ordinary messages ends in a gap",
+    "deliveries.ts",
+    "if (delivery.search?.isDone === false) delivery.search.advance(STEP_FUEL);",
+    "",
+    "subscribers of ordinary patterns are closed",
   ]]),
 ];

@@ -209,6 +209,24 @@ Deno.test("CONFIG SET maxclients holds at once, and COMMAND knows subcommands", 
   assertEquals(await bare(client.ask("COMMAND LIST FILTERBY PATTERN slowlog|l*")), "*1 slowlog|len");
 });
 
+Deno.test("a pattern of names is limited, since every name is matched at once", async () => {
+  const client = (await FrontWorld.start()).connect();
+  for (
+    const command of [
+      "CONFIG GET",
+      "COMMAND LIST FILTERBY PATTERN",
+      "FUNCTION LIST LIBRARYNAME",
+      "FT.CONFIG GET",
+    ]
+  ) {
+    assertMatch(
+      await client.ask(`${command} [${"a".repeat(255)}]`),
+      /^-ERR the pattern exceeds the limit of 256/,
+    );
+  }
+  assertEquals(await client.ask(`CONFIG GET [${"a".repeat(254)}]`), "*0");
+});
+
 Deno.test("INFO counts a late owner with its last reply, and no slot or node twice", async () => {
   const world = await FrontWorld.start();
   const client = world.connect();

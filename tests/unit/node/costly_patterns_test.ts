@@ -78,14 +78,37 @@ Deno.test("costly patterns: the notifications of one turn share their fuel", asy
   assertEquals(got.length, 20);
 });
 
-Deno.test("costly patterns: messages that come faster than they are matched end in a gap", async () => {
+Deno.test("costly patterns: if too many messages wait, only the subscribers of patterns get a gap", async () => {
   const { channels, got } = subscribed();
+  const plain: string[] = [];
+  const audience = new Audience(
+    MEMBER,
+    ({ payload }) => plain.push(`${payload.length}`),
+    () => plain.push("gap"),
+  );
+  channels.set(audience, Topic.CHANNEL, "other", 1);
   channels.publish(LONG, "first");
   channels.afterDeliveries(() => got.push("reply"));
   for (let i = 0; i < 17; i++) channels.publish("other", "x".repeat(1 << 20));
   channels.publish("news", "last");
   await settled();
-  assertEquals(got, ["reply", "gap", "plain last"]);
+  assertEquals([got, plain], [["gap", "reply", "plain last"], Array(17).fill(`${1 << 20}`)]);
+});
+
+Deno.test("costly patterns: a burst beside many ordinary patterns loses nothing", async () => {
+  const channels = new Channels(new TestClock());
+  const got: string[] = [];
+  const audience = new Audience(
+    MEMBER,
+    ({ payload }) => got.push(readBinary(payload)),
+    () => got.push("gap"),
+  );
+  for (let i = 0; i < 30; i++) channels.set(audience, Topic.PATTERN, `*:tenant${i}:*`, 1);
+  const sent = Array.from({ length: 40_000 }, (_, i) => `${i}`);
+  for (const payload of sent) channels.publish(`${"events".repeat(7)}:tenant7:all`, payload);
+  assert(channels.isBehind);
+  await settled();
+  assert(got.length === sent.length && got.every((payload, i) => payload === sent[i]));
 });
 
 Deno.test("costly patterns: PUBLISH counts its subscribers in steps, and spends fuel", () => {
