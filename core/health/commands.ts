@@ -7,7 +7,7 @@ const NAME = /\bkv (?:admin [a-z-]+|up|data|standby|master|status|server|config)
  * Matches one argument of a kv command within a sentence of advice: a flag, a placeholder in capitals, a quoted word,
  * or a word with a digit or a slash. Punctuation after it is left out.
  */
-const ARGUMENT = /--[a-z-]+|[A-Z]+\b|(?:'[^']*'|\\')+|(?=[^\s;]*[\d/])[^\s;]*[^\s;.,:]/;
+const ARGUMENT = /--[a-z-]+(?: yes\b)?|[A-Z]+\b|(?:'[^']*'|\\')+|(?=[^\s;]*[\d/])[^\s;]*[^\s;.,:]/;
 /** Matches a command for Kubernetes. It ends at the first punctuation mark that ends a word. */
 const KUBERNETES = /\b(?:kubectl|helm upgrade) .*?(?=[,;.](?: |$)|$)/;
 const COMMAND = new RegExp(`(${KUBERNETES.source}|${NAME.source}(?: (?:${ARGUMENT.source}))*)`);

@@ -11,7 +11,7 @@ export function loginAdvice(servers: readonly ServerStatus[], error: ServerStatu
       "give that server the password and the certificate authority that the others have";
   }
   if (
-    servers.some(({ reply }) => reply?.tls === "transition") && error.absence?.includes("does not use TLS")
+    servers.some(({ reply }) => reply?.tls === "transition") && lacksTls(error)
   ) {
     return "TLS is being turned on. To reach the servers that lack it, run kv status --tls-transition yes";
   }
@@ -19,4 +19,9 @@ export function loginAdvice(servers: readonly ServerStatus[], error: ServerStatu
   return pods === undefined
     ? `${same}. To turn TLS on in a running cluster, restart each server with --tls-transition yes as well`
     : `${same}. To turn TLS on in a running cluster, run ${pods.helm("tlsTransition=true")}`;
+}
+
+/** Whether the error says that the server has answered this command's handshake without TLS. */
+export function lacksTls(error: ServerStatus["error"]): boolean {
+  return error instanceof UnreachableError && error.absence?.includes("does not use TLS") === true;
 }

@@ -1,6 +1,8 @@
 /** The note on a cluster that is turning TLS on, with the operator's next step. */
 
 import type { ClusterView } from "./cluster_view.ts";
+import { lacksTls } from "./logins.ts";
+import type { ServerStatus } from "../client/api.ts";
 import type { TlsMode } from "../platform/tls_transition.ts";
 import { tlsStageOf } from "../ring/tls.ts";
 
@@ -38,9 +40,10 @@ export function tlsNotes(view: ClusterView): string[] {
 
 /** Lists the servers in this mode. A machine goes by its node, and a server of 0.8 counts as one without TLS. */
 function serversIn({ servers, isMachines }: ClusterView, mode: TlsMode): string {
-  return servers
-    .filter(({ reply }) =>
-      reply !== undefined && (reply.tls ?? "off") === mode && !(isMachines && reply.role === "master")
-    )
-    .map(({ address }) => address).toSorted().join(" and ");
+  const modeOf = ({ reply, error }: ServerStatus) =>
+    reply?.tls ?? (reply !== undefined || lacksTls(error) ? "off" : undefined);
+  const isListed = ({ node, standby, reply }: ServerStatus) =>
+    !isMachines || node !== undefined || standby || reply?.node !== undefined;
+  return servers.filter((server) => modeOf(server) === mode && isListed(server)).map(({ address }) => address)
+    .toSorted().join(" and ");
 }

@@ -41,6 +41,7 @@ function callerOf(options: CallerOptions): Calls {
     own,
     plain,
     certificates.transition,
+    options.clock,
     (to) => probeTls(to, certificates, options.clock),
   );
 }

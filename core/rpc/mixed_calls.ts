@@ -1,18 +1,16 @@
 /** The calls of a process in its transition to TLS: with TLS, except to the servers that have none yet. */
 
 import type { ClientCertificates } from "../platform/certificates.ts";
-import { messageOf, UnreachableError } from "../platform/errors.ts";
+import { KvError, messageOf, UnreachableError } from "../platform/errors.ts";
+import { inMicrotask } from "../platform/microtask.ts";
 import type { Address, Cancel, Clock, Incoming, Method, Outgoing, Transport } from "../platform/ports.ts";
 import type { TlsTransition } from "../platform/tls_transition.ts";
 import { connectTo } from "./channel.ts";
-import { LACKS_TLS } from "./errors.ts";
-import { encodeMessage } from "./messages.ts";
+import { connectionLost, LACKS_TLS, TIMED_OUT } from "./errors.ts";
+import { encodeMessage, OPEN_TIMEOUT_MS, TLS_HANDSHAKE_TIMEOUT_MS } from "./messages.ts";
 import { HeldRequests } from "./wire.ts";
 
 export type Calls = Pick<Transport, "call" | "stream" | "close">;
-
-/** A probe gives up after this time. A call waits for it, so it is as short as the calls that detect failures. */
-const PROBE_MS = 500;
 
 /**
  * Tries a handshake, and resolves with whether the server has TLS, or with undefined if that stays open. Only a reply in
@@ -28,7 +26,7 @@ export function probeTls(
     .on("secureConnect", () => resolve(true))
     .on("error", (error) => resolve(LACKS_TLS.test(messageOf(error)) ? false : undefined))
     .on("close", () => resolve(undefined));
-  const cancel = clock.after(PROBE_MS, () => resolve(undefined));
+  const cancel = clock.after(TLS_HANDSHAKE_TIMEOUT_MS, () => resolve(undefined));
   return promise.finally(() => {
     cancel();
     socket.destroy();
@@ -46,16 +44,19 @@ export class MixedCalls implements Calls {
     private readonly encrypted: Calls,
     private readonly plain: Calls,
     private readonly transition: TlsTransition,
+    private readonly clock: Clock,
     private readonly probe: (to: Address) => Promise<boolean | undefined>,
   ) {
     this.#unsubscribe = transition.onChange(() => transition.hasEnded && plain.close());
   }
 
   async call<Q, A>(to: Address, method: Method<Q, A>, request: Q, timeoutMs: number): Promise<A> {
-    await this.#probing(to);
+    const probing = this.#probing(to);
+    const leftMs = probing === undefined ? timeoutMs : await this.#timeLeftAfter(probing, timeoutMs);
+    if (leftMs <= 0) throw connectionLost(to, TIMED_OUT);
     const calls = this.#callsTo(to);
     try {
-      return await calls.call(to, method, request, timeoutMs);
+      return await calls.call(to, method, request, leftMs);
     } catch (error) {
       this.#failed(to, calls, error);
       throw error;
@@ -63,35 +64,29 @@ export class MixedCalls implements Calls {
   }
 
   stream<Q, A>(to: Address, method: Method<Q, A>, replies: Incoming<A>): Outgoing<Q> {
-    const open = <R>(sent: Method<R, A>) => {
-      const calls = this.#callsTo(to);
-      return calls.stream(to, sent, {
-        message: (reply) => replies.message(reply),
-        drained: () => replies.drained?.(),
-        fellBack: () => replies.fellBack?.(),
-        closed: (error) => {
-          this.#failed(to, calls, error);
-          replies.closed(error);
-        },
-      });
-    };
     const probing = this.#probing(to);
-    if (probing === undefined) return open(method);
-    const same = (bytes: Uint8Array) => bytes;
+    if (probing === undefined) return this.#open(to, method, replies);
     const requests = new HeldRequests();
-    const opened = probing.then(() => {
-      const stream = open({ ...method, encodeRequest: same, decodeRequest: same });
-      if (!isCancelled) requests.release(stream, () => replies.drained?.());
-      return stream;
-    });
+    let stream: Outgoing<Uint8Array> | undefined;
     let isCancelled = false;
+    const cancel = (error = new Error(`the stream to ${to} was cancelled`)) => {
+      if (stream !== undefined) return stream.cancel(error);
+      if (isCancelled) return;
+      isCancelled = true;
+      inMicrotask(() =>
+        replies.closed(error instanceof KvError ? error : new UnreachableError(error.message))
+      );
+    };
+    void this.#timeLeftAfter(probing, OPEN_TIMEOUT_MS).then((leftMs) => {
+      if (isCancelled || leftMs <= 0) return cancel(connectionLost(to, TIMED_OUT));
+      const same = (bytes: Uint8Array) => bytes;
+      stream = this.#open(to, { ...method, encodeRequest: same, decodeRequest: same }, replies);
+      requests.release(stream, () => replies.drained?.());
+    });
     return {
       send: (message) => !isCancelled && requests.send(encodeMessage(method.encodeRequest, message)),
       end: () => requests.end(),
-      cancel(error) {
-        isCancelled = true;
-        void opened.then((stream) => stream.cancel(error));
-      },
+      cancel,
     };
   }
 
@@ -99,6 +94,19 @@ export class MixedCalls implements Calls {
     this.#unsubscribe();
     this.encrypted.close();
     this.plain.close();
+  }
+
+  #open<Q, A>(to: Address, method: Method<Q, A>, replies: Incoming<A>): Outgoing<Q> {
+    const calls = this.#callsTo(to);
+    return calls.stream(to, method, {
+      message: (reply) => replies.message(reply),
+      drained: () => replies.drained?.(),
+      fellBack: () => replies.fellBack?.(),
+      closed: (error) => {
+        this.#failed(to, calls, error);
+        replies.closed(error);
+      },
+    });
   }
 
   /** Returns the probe that a call to this server must wait for, or undefined if it needs none. */
@@ -110,6 +118,15 @@ export class MixedCalls implements Calls {
     });
     this.#probes.set(to, probing);
     return probing;
+  }
+
+  /** Waits for the probe, at most for the timeout, and resolves with what is left of that. */
+  #timeLeftAfter(probing: Promise<void>, timeoutMs: number): Promise<number> {
+    const deadlineMs = this.clock.monotonicMs() + timeoutMs;
+    const { promise, resolve } = Promise.withResolvers<number>();
+    const cancel = this.clock.after(timeoutMs, () => resolve(0));
+    void probing.then(() => resolve(deadlineMs - this.clock.monotonicMs()));
+    return promise.finally(cancel);
   }
 
   #callsTo(to: Address): Calls {

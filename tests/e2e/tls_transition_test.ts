@@ -47,12 +47,14 @@ Deno.test("TLS transition: plain callers keep their rights until the end, which 
     await plainCall(addr, loginToken("app", "secret")),
     await plainHttp(metrics),
     await plainHttp(metrics, "pw"),
+    await plainHttp(metrics.replace("metrics", "console/keys.json")),
+    await plainHttp(metrics.replace("metrics", "console/keys.json"), "pw"),
     await redisReplies(redis, "GET a", "AUTH app secret", "GET a", "GET b"),
   ];
   await restart(...password);
   await redisReplies(redis, "AUTH pw", "SET a 1", "ACL SETUSER app on >secret ~a +@all");
   const before = { rights: await plainRights(), operatorPassword: operatorPassword() };
-  assertEquals(before.rights.filter((right) => right === "admitted" || right === 200).length, 2);
+  assertEquals(before.rights.filter((right) => right === "admitted" || right === 200).length, 3);
 
   await restart(...password, ...transition);
   assertEquals(await plainRights(), before.rights);

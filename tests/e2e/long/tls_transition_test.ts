@@ -10,6 +10,7 @@ import {
   makeCertificates,
   plainCall,
   plainConnection,
+  plainHttp,
 } from "../harness/tls_transition.ts";
 import { redisReplies } from "../redis/inline.ts";
 import { needs } from "../../runner/tools.ts";
@@ -70,7 +71,12 @@ async function startPeers(stack: AsyncDisposableStack, hasOwnEnsemble = true) {
   const restart = async (machine: Peer, flags: readonly string[], whileDown = () => {}) => {
     await machine.stop();
     whileDown();
-    machine.moreFlags = [...flags, ...zk ? ["--zk", zk.secure] : []];
+    machine.moreFlags = [
+      ...flags,
+      "--http",
+      `${machine.place.address}:9780`,
+      ...zk ? ["--zk", zk.secure] : [],
+    ];
     machine.start();
     await machine.process.ready("redis");
     await settles(
@@ -109,6 +115,8 @@ for (const hasOwnEnsemble of [true, false]) {
     await restart(first, transition);
     assertMatch((await kv("status")).out, /transition to TLS.* Restart \S+ and \S+ with --tls/);
     assertMatch((await kv("admin", "require-tls")).err, /cannot be required yet: \S+ has no TLS/);
+    const keys = `http://${first.place.address}:9780/console/keys.json`;
+    await settles("the console", async () => assertEquals(await plainHttp(keys, peers.password), 200));
     for (const machine of others) await restart(machine, transition);
     const former = secretsOf(first);
     const connection = await plainConnection(`${first.place.address}:9666`);

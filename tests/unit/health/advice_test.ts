@@ -110,11 +110,14 @@ Deno.test("status: each stage of TLS has a note with the next step", () => {
 Deno.test("status: a command with TLS is told how to reach the servers that lack it", () => {
   const told = new Told();
   tell(told, () => ({ tls: "transition" }));
+  told.masters = told.masters.map((each) => ({ ...each, reply: { ...each.reply!, tls: "transition" } }));
   const error = connectionLost("s:1", "wrong version number");
   const servers = told.servers.map(({ reply, ...server }) =>
     server.standby ? { ...server, error } : { ...server, reply }
   );
-  assertMatch(healthOf(told.ring, servers).problems[0]!.todo, /kv status --tls-transition yes/);
+  const { problems, notes } = healthOf(told.ring, servers);
+  assertEquals(problems[0]!.commands, ["kv status --tls-transition yes"]);
+  assertMatch(notes.join(), /Restart s:1 with --tls/);
 });
 
 Deno.test("status: settings that must match and differ get a warning, and an older server gets none", () => {

@@ -2,6 +2,8 @@
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { UnreachableError } from "../../../core/platform/errors.ts";
+import type { Clock } from "../../../core/platform/ports.ts";
+import { systemClock } from "../../../core/platform/system.ts";
 import { type TlsMode, type TlsStage, TlsTransition } from "../../../core/platform/tls_transition.ts";
 import { ringFromJson, ringToJson } from "../../../core/ring/document.ts";
 import { createRing, type Ring, TLS_LEVEL } from "../../../core/ring/ring.ts";
@@ -80,9 +82,20 @@ function recorded(probe: () => Promise<boolean | undefined>) {
       }),
       close: () => used.push(`close ${name}`),
     }) as unknown as Calls;
+  // Only a timeout of 1 ms ever passes, so a slow machine changes nothing.
+  const clock = {
+    monotonicMs: () => 0,
+    after: (ms: number, then: () => void) => ms === 1 ? systemClock.after(ms, then) : () => {},
+  } as Clock;
   const transition = new TlsTransition();
-  const mixed = new MixedCalls(calls("tls"), calls("plain"), transition, probe);
-  return { used, failing, transition, mixed, ping: () => mixed.call("a:1", routing.ping, {}, 1000) };
+  const mixed = new MixedCalls(calls("tls"), calls("plain"), transition, clock, probe);
+  return {
+    used,
+    failing,
+    transition,
+    mixed,
+    ping: (timeoutMs = 1000) => mixed.call("a:1", routing.ping, {}, timeoutMs),
+  };
 }
 
 Deno.test("transition: a server is called without TLS only while it is known to have none", async () => {
@@ -91,7 +104,7 @@ Deno.test("transition: a server is called without TLS only while it is known to 
   await ping();
   await ping();
   failing.add("plain");
-  await assertRejects(ping);
+  await assertRejects(() => ping());
   await ping();
   await ping();
   assertEquals(used, ["tls", "plain", "plain", "tls", "tls"]);
@@ -108,11 +121,20 @@ Deno.test("transition: after the end nothing goes without TLS, whatever a server
 Deno.test("transition: a stream holds its requests during the probe, and drops them if it is cancelled", async () => {
   const { used, mixed, ping } = recorded(() => Promise.resolve(false));
   const [kept, cancelled] = [1, 2].map(() =>
-    mixed.stream("a:1", routing.watchRing, { message() {}, closed() {} })
+    mixed.stream("a:1", routing.watchRing, { message() {}, closed: () => void used.push("closed") })
   );
   assert(kept!.send({ aboveVersion: 0 }) && cancelled!.send({ aboveVersion: 0 }));
   cancelled!.cancel();
   assertEquals(used, []);
   await ping();
-  assertEquals(used.toSorted(), ["cancel", "plain", "plain stream"]);
+  assertEquals(used.toSorted(), ["closed", "plain", "plain stream"]);
+});
+
+Deno.test("transition: a call times out during a slow probe, whose answer serves the next call", async () => {
+  const probe = Promise.withResolvers<boolean>();
+  const { used, ping } = recorded(() => probe.promise);
+  await assertRejects(() => ping(1), UnreachableError, "timed out");
+  probe.resolve(false);
+  await ping();
+  assertEquals(used, ["plain"]);
 });
