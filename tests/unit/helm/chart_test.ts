@@ -96,11 +96,20 @@ Deno.test("chart: wrong types and contradictions are refused", needs("helm"), ()
   }
 });
 
-Deno.test("chart: an install without a password works, and warns", needs("helm"), () => {
-  const notes = (...flags: string[]) =>
-    run(HELM, "install", "kv", CHART, "--dry-run=client", ...flags).split("NOTES:")[1]!;
-  assertMatch(notes(), /Warning: there is no password/);
-  assertNotMatch(notes("--set=passwordSecret=kv"), /Warning|delete pod/);
+Deno.test("chart: the notes warn of a missing password, and of ignored values", needs("helm"), async () => {
+  // `helm template` prints no notes, and a dry run of Helm 3 would call the user's cluster.
+  await using chart = await TempDirectory.make();
+  cpSync(CHART, chart.path, { recursive: true });
+  const object =
+    'kind: Notes\nmetadata: { name: kv }\ntext: {{ include "kv/templates/NOTES.txt" . | toJson }}';
+  Deno.writeTextFileSync(`${chart.path}/templates/notes.yaml`, object);
+  const notes = (values: object, ...flags: string[]) => render(values, flags, chart.path)["Notes/kv"].text;
+  assertMatch(notes({}), /Warning: there is no password/);
+  assertNotMatch(notes({ passwordSecret: "kv" }, "--is-upgrade"), /Warning|delete pod/);
+  assertMatch(
+    notes({ passwordSecrets: "kv" }, "--is-upgrade"),
+    /Warning: .* ignores them: passwordSecrets\./,
+  );
 });
 
 Deno.test(
