@@ -119,6 +119,7 @@ function storage(): object[] {
     metadata: { name: STORAGE_CLASS },
     provisioner: "kubernetes.io/no-provisioner",
     allowVolumeExpansion: true,
+    volumeBindingMode: "WaitForFirstConsumer",
   };
   return [storageClass, ...volumes];
 }
