@@ -31,7 +31,7 @@ async function resultsOf(stores: readonly Store[]): Promise<Result[]> {
   const results: Result[] = [];
   for (const kv of stores.filter(({ isKv }) => isKv)) await prime(kv, redis);
   for (const application of [forum(), spamFilter(), queue(scale)]) {
-    for await (const result of measure(application, stores, redis, new RegExp(only ?? ""))) {
+    for await (const result of measure(application, stores, redis, new RegExp(only ?? ""), running)) {
       console.error(`${Math.round(performance.now() / 1000)} s: ${result.title}`);
       results.push(result);
     }
@@ -42,6 +42,7 @@ async function resultsOf(stores: readonly Store[]): Promise<Result[]> {
 
 const [chosen, redis] = pairOf(undefined);
 await using scratch = await TempDirectory.make();
+await using running = new AsyncDisposableStack();
 const others: Store[] = [];
 for (const name of new Set(against)) others.push(await subjectOf(name, scratch.path));
 const isFromSource = others.some(({ program }) => program?.endsWith("/scripts/kv"));

@@ -138,19 +138,21 @@ async function runTask(servers: readonly LoneServer[], task: Task, rounds: numbe
  * Yields the results of the application's tasks whose titles match. Rejects at an error reply.
  *
  * @param redis the store that makes the dump
+ * @param running gets the servers too, so that an interruption can stop them
  */
 export async function* measure(
   application: Application,
   stores: readonly Store[],
   redis: Store,
   only: RegExp,
+  running: AsyncDisposableStack,
 ): AsyncGenerator<Result> {
   const { dump: startTitle, rounds } = application;
   const tasks = application.tasks.filter(({ title }) => only.test(title));
   const showsStart = startTitle !== undefined && only.test(startTitle);
   if (tasks.length === 0 && !showsStart) return;
   const dump = await dumpOf(redis, application.data(new SeededRandom("data")));
-  await using stack = new AsyncDisposableStack();
+  await using stack = running.use(new AsyncDisposableStack());
   const servers = stores.map((store) => stack.use(serverOn(store, dump)));
   const costs: Cost[] = [];
   for (const server of servers) {
