@@ -66,6 +66,10 @@ Deno.test("categories allow a search command if they do in Redis, or did in 0.8"
     "+@read +@write -@dangerous": "search aggregate cursor info _list create aliasdel",
     "+@read +@write -@slow": "search aggregate cursor",
     "+@write -@write": "",
+    "+@all -@write -ft.create -ft.alter -ft.aliasadd -ft.aliasupdate -ft.aliasdel":
+      "search aggregate cursor info _list",
+    "+@all -@slow -@search": "",
+    "+@all -@read -ft.info -ft._list": "create aliasdel dropindex",
     "+@all -@search": "",
     "+@all -@slow -ft.create -ft.cursor": "search aggregate info aliasdel",
   };
@@ -77,4 +81,20 @@ Deno.test("categories allow a search command if they do in Redis, or did in 0.8"
       rules,
     );
   }
+});
+
+Deno.test("a user without @write changes no index whose keys it may only read", () => {
+  const kv = new MemoryKeyspace();
+  kv.call("FT.CREATE i PREFIX 1 doc: SCHEMA t TEXT");
+  kv.call("FT.ALIASADD live i");
+  kv.session.rights = new Permissions(userWith("ann", ["on", "%R~*", "~own:*", "+@all", "-@write"]));
+  assertEquals(kv.wire("FT.CREATE own PREFIX 1 own: SCHEMA t TEXT"), "+OK\r\n");
+  const changes = [
+    "FT.CREATE j PREFIX 1 doc: SCHEMA t TEXT",
+    "FT.ALTER i SCHEMA ADD n NUMERIC",
+    "FT.ALIASADD other i",
+    "FT.ALIASUPDATE live own",
+    "FT.ALIASDEL live",
+  ];
+  for (const change of changes) assertThrows(() => kv.call(change), Error, "may not write all keys");
 });
