@@ -267,6 +267,7 @@ export class RedisTarget implements Target, TargetReader, Disposable {
     for (const server of this.#createdIndexes.size === 0 ? [] : this.#independentServers) {
       const wait = {
         redis: await server.controlIn(0),
+        isKv: this.#isKv,
         clock: systemClock,
         stallMs: this.#timeoutMs,
         building,
@@ -283,7 +284,7 @@ export class RedisTarget implements Target, TargetReader, Disposable {
   /** Warns of each search index of the copy that the target has not built yet. */
   async warnOfUnbuiltIndexes(): Promise<void> {
     for (const name of this.#createdIndexes) {
-      const build = await buildOf(await this.#servers[0]!.controlIn(0), name);
+      const build = await buildOf({ redis: await this.#servers[0]!.controlIn(0), isKv: this.#isKv }, name);
       if (build === undefined || (build.isDone && build.failure === undefined)) continue;
       this.warn(`the search index ${excerpt(name)} is incomplete at the target so far: see FT.INFO there`);
     }

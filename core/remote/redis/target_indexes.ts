@@ -3,7 +3,7 @@
 import type { RedisConnection } from "./connection.ts";
 import { RedisError } from "./error.ts";
 import { type Build, buildOfInfo } from "./indexes.ts";
-import { named } from "./target_errors.ts";
+import { named, OUTAGES } from "./target_errors.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import type { Catalog } from "../../keyspace/redis/search/catalog.ts";
 import { KvError } from "../../platform/errors.ts";
@@ -21,6 +21,7 @@ const SEARCH_MS = 100;
 
 export interface IndexWait {
   readonly redis: Pick<RedisConnection, "address" | "send" | "optional">;
+  readonly isKv: boolean;
   readonly clock: Clock;
   /** How long a build may make no progress. */
   readonly stallMs: number;
@@ -28,11 +29,18 @@ export interface IndexWait {
   building(name: string, share: number, waitedMs: number): void;
 }
 
-/** Returns the state of an index's build, or undefined if the user may not ask for it. */
-export async function buildOf(redis: IndexWait["redis"], name: string): Promise<Build | undefined> {
-  const info = await redis.optional("FT.INFO", name).catch((error) =>
-    Promise.reject(named(titleOf(name), error))
-  );
+/**
+ * Returns the state of an index's build, or undefined if the server does not tell it. The user may lack the right. And in a
+ * Redis Cluster whose search module has no coordinator, only one master has the index.
+ */
+export async function buildOf(
+  { redis, isKv }: Pick<IndexWait, "redis" | "isKv">,
+  name: string,
+): Promise<Build | undefined> {
+  const info = await redis.optional("FT.INFO", name).catch((error) => {
+    if (!isKv && error instanceof RedisError && !OUTAGES.test(error.kind)) return undefined;
+    throw named(titleOf(name), error);
+  });
   return info === undefined ? undefined : buildOfInfo(info);
 }
 
@@ -43,7 +51,7 @@ export async function awaitIndex(wait: IndexWait, name: string): Promise<boolean
     new KvError("refused", `${titleOf(name)} ${how} at ${redis.address}. Give the target more memory`);
   const startMs = clock.monotonicMs();
   for (let progress = "", progressMs = startMs;;) {
-    const build = await buildOf(redis, name);
+    const build = await buildOf(wait, name);
     if (build === undefined) return false;
     if (build.failure !== undefined) throw failure(`has failed (${build.failure})`);
     if (build.isDone) return true;

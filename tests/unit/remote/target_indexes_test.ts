@@ -9,7 +9,7 @@ import type { Clock } from "../../../core/platform/ports.ts";
 import type { Endpoint } from "../../../core/remote/endpoint.ts";
 import { RedisError } from "../../../core/remote/redis/error.ts";
 import { indexOfInfo } from "../../../core/remote/redis/indexes.ts";
-import { aliasChanges, awaitIndex } from "../../../core/remote/redis/target_indexes.ts";
+import { aliasChanges, awaitIndex, buildOf } from "../../../core/remote/redis/target_indexes.ts";
 import { RedisCalls } from "../../../core/router/calls.ts";
 import { world } from "../router/world.ts";
 
@@ -23,7 +23,10 @@ async function wait(replies: unknown[], searchError = "ERR timed out") {
     optional: <Reply>() => Promise.resolve(replies[Math.min(questions++, replies.length - 1)] as Reply),
     send: () => Promise.reject(new RedisError({} as Endpoint, "new:6379", "FT.SEARCH", searchError)),
   };
-  const isKnown = await awaitIndex({ redis, clock: clock as Clock, stallMs: 5000, building() {} }, "docs");
+  const isKnown = await awaitIndex(
+    { redis, isKv: true, clock: clock as Clock, stallMs: 5000, building() {} },
+    "docs",
+  );
   return [isKnown, questions];
 }
 
@@ -47,6 +50,18 @@ Deno.test("a build that fails or stalls fails the export", async () => {
   );
   const failed = [...building(1), "Index Errors", ["background indexing status", "OOM failure"]];
   await assertRejects(() => wait([failed]), KvError, "docs has failed (OOM failure)");
+});
+
+Deno.test("a master that lacks an index fails the export only if it is kv", async () => {
+  const ask = (isKv: boolean, text: string) => {
+    const send = () => Promise.reject(new RedisError({} as Endpoint, "new:6379", "FT.INFO", text));
+    return buildOf({ redis: { address: "new:6379", send, optional: send }, isKv }, "docs");
+  };
+  for (const text of ["Unknown index name", "Index with name 'docs' not found"]) {
+    assertEquals(await ask(false, text), undefined);
+  }
+  assertEquals((await assertRejects(() => ask(true, "Unknown index name"), KvError)).code, "refused");
+  assertEquals((await assertRejects(() => ask(false, "LOADING the dataset"), KvError)).code, "unavailable");
 });
 
 Deno.test("an alias that moves costs no build", () => {
