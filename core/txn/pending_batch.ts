@@ -56,7 +56,7 @@ const GRANTS_MS = 500;
 /** A front end can inquire about its last batch for this long. */
 const REPLY_TTL_MS = 3_600_000;
 
-/** The interval at which a front end is told of progress, while its batch is a large unit or waits for one. */
+/** The interval at which a front end is told of progress, while its batch is a long unit or waits for one. */
 const PROGRESS_MS = 250;
 /** The greatest age of an earlier run's time that a later run reuses, for units that name keys after the time. */
 const KEPT_TIME_MS_MAX = 1000;
@@ -96,6 +96,8 @@ export class PendingBatch implements Waiting {
   #memoryWait: MemoryWait | undefined;
   /** When the batch arrived, or last reported progress to its front end. */
   #progressMs: number;
+  /** The most slices that a run of its long unit has had. Only further ones are progress, so restarts end in a timeout. */
+  #slicesMax = 0;
   /** The Unix time of the batch's last run, if the next run is to see the same time. */
   #keptTimeMs = -Infinity;
   #hasRecord = false;
@@ -305,6 +307,8 @@ export class PendingBatch implements Waiting {
     this.#memoryWait?.end();
     const run = this.#sliced.advance();
     this.#activeMs = this.parts.clock.monotonicMs();
+    if (this.#sliced.slices > this.#slicesMax) this.#reportProgress(this.#activeMs);
+    this.#slicesMax = Math.max(this.#slicesMax, this.#sliced.slices);
     if (run === undefined) return "waiting";
     if (run.isLarge) return this.#enlarge(nowMs, FinishedRun.of(this.parts, run));
     if (run.memory.shortage !== undefined) return this.#foundNoRoom(run.memory.shortage, nowMs);

@@ -12,6 +12,8 @@ import type { SlotParts } from "../slot.ts";
 export class SlicedRun {
   readonly #state: PausedRun;
   #run: Run | undefined;
+  /** The number of slices that the run has had. */
+  slices = 0;
 
   constructor(
     private readonly parts: SlotParts,
@@ -41,7 +43,10 @@ export class SlicedRun {
   /** Runs one slice. Returns the run if it has finished; its result is then valid only in this turn. */
   advance(): Run | undefined {
     const run = this.#run ??= this.newRun();
-    if (!run.isFinished) run.execute();
+    if (!run.isFinished) {
+      run.execute();
+      this.slices++;
+    }
     // The rest of a trial only looks for further misses.
     if (run.rows.misses.length > 0) this.endPrecedence();
     this.#state.keys.claims = run.rows.claims;

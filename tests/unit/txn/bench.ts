@@ -42,6 +42,8 @@ export interface Sent {
   reply?: BatchReply;
   error?: KvError;
   text?: string;
+  /** How often progress was reported. */
+  progress?: number;
 }
 
 const microtasks = async () => {
@@ -172,6 +174,7 @@ export class Node {
         Object.assign(sent, { reply, text: result?.$case === "done" ? textOf(result.done) : undefined });
       },
       failed: (error) => void (sent.error = error),
+      progress: () => void (sent.progress = (sent.progress ?? 0) + 1),
     });
     return sent;
   }

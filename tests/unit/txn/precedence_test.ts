@@ -67,6 +67,19 @@ story("an older write waits for a running MULTI, and comes before the next one",
   assertEquals([first.runs, second.runs], [1, 1]);
 });
 
+story("a long unit reports progress, but not while it repeats what it has done before", async (bench, a) => {
+  const long = script(a1, 1000, 300);
+  const sent = a.send(long, WRITE);
+  await until(bench, () => long.slices >= 150);
+  const reported = sent.progress ?? 0;
+  assert(reported > 0);
+  a.send(set(a1, 7, 1));
+  await until(bench, () => long.runs === 2 && long.slices >= 280);
+  assertEquals(sent.progress, reported);
+  await until(bench, () => sent.text !== undefined);
+  assert(sent.progress! > reported);
+});
+
 story("MULTIs run one at a time, oldest first", async (bench, a) => {
   const running = multi(a1, 1002);
   a.send(running, WRITE);
