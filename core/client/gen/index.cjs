@@ -2315,7 +2315,9 @@ function createBaseRing() {
     archiving: void 0,
     loading: void 0,
     finalExport: void 0,
-    databases: void 0
+    maxmemorySuspendedAtMs: void 0,
+    databases: void 0,
+    tls: void 0
   };
 }
 var Ring = {
@@ -2404,8 +2406,14 @@ var Ring = {
     if (message.finalExport !== void 0) {
       FinalExport.encode(message.finalExport, writer.uint32(570).fork()).ldelim();
     }
+    if (message.maxmemorySuspendedAtMs !== void 0) {
+      writer.uint32(576).uint64(message.maxmemorySuspendedAtMs);
+    }
     if (message.databases !== void 0) {
       writer.uint32(720).uint32(message.databases);
+    }
+    if (message.tls !== void 0) {
+      TlsState.encode(message.tls, writer.uint32(978).fork()).ldelim();
     }
     return writer;
   },
@@ -2591,11 +2599,23 @@ var Ring = {
           }
           message.finalExport = FinalExport.decode(reader, reader.uint32(), message.finalExport);
           continue;
+        case 72:
+          if (tag !== 576) {
+            break;
+          }
+          message.maxmemorySuspendedAtMs = reader.uint64();
+          continue;
         case 90:
           if (tag !== 720) {
             break;
           }
           message.databases = reader.uint32();
+          continue;
+        case 122:
+          if (tag !== 978) {
+            break;
+          }
+          message.tls = TlsState.decode(reader, reader.uint32(), message.tls);
           continue;
       }
       reader.skip(tag);
@@ -2633,7 +2653,9 @@ var Ring = {
       archiving: isSet(object.archiving) ? Archiving.fromJSON(object.archiving) : void 0,
       loading: isSet(object.loading) ? Loading.fromJSON(object.loading) : void 0,
       finalExport: isSet(object.finalExport) ? FinalExport.fromJSON(object.finalExport) : void 0,
-      databases: isSet(object.databases) ? globalThis.Number(object.databases) : void 0
+      maxmemorySuspendedAtMs: isSet(object.maxmemorySuspendedAtMs) ? globalThis.Number(object.maxmemorySuspendedAtMs) : void 0,
+      databases: isSet(object.databases) ? globalThis.Number(object.databases) : void 0,
+      tls: isSet(object.tls) ? TlsState.fromJSON(object.tls) : void 0
     };
   },
   toJSON(message) {
@@ -2722,8 +2744,72 @@ var Ring = {
     if (message.finalExport !== void 0) {
       obj.finalExport = FinalExport.toJSON(message.finalExport);
     }
+    if (message.maxmemorySuspendedAtMs !== void 0) {
+      obj.maxmemorySuspendedAtMs = Math.round(message.maxmemorySuspendedAtMs);
+    }
     if (message.databases !== void 0) {
       obj.databases = Math.round(message.databases);
+    }
+    if (message.tls !== void 0) {
+      obj.tls = TlsState.toJSON(message.tls);
+    }
+    return obj;
+  }
+};
+function createBaseTlsState() {
+  return {
+    stage: "",
+    endId: void 0
+  };
+}
+var TlsState = {
+  encode(message, writer = Writer.create()) {
+    if (message.stage !== "") {
+      writer.uint32(10).string(message.stage);
+    }
+    if (message.endId !== void 0) {
+      writer.uint32(18).string(message.endId);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseTlsState();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.stage = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.endId = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  },
+  fromJSON(object) {
+    return {
+      stage: isSet(object.stage) ? globalThis.String(object.stage) : "",
+      endId: isSet(object.endId) ? globalThis.String(object.endId) : void 0
+    };
+  },
+  toJSON(message) {
+    const obj = {};
+    if (message.stage !== "") {
+      obj.stage = message.stage;
+    }
+    if (message.endId !== void 0) {
+      obj.endId = message.endId;
     }
     return obj;
   }
@@ -3157,1856 +3243,6 @@ function isSet(value) {
   return value !== null && value !== void 0;
 }
 var USERS = new StableList(User);
-
-// proto/gen/kv/v1/admin.ts
-function createBaseConfirmRingRequest() {
-  return {};
-}
-var ConfirmRingRequest = {
-  encode(_, writer = Writer.create()) {
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseConfirmRingRequest();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseDrainRequest() {
-  return {
-    node: void 0
-  };
-}
-var DrainRequest = {
-  encode(message, writer = Writer.create()) {
-    if (message.node !== void 0) {
-      NodeRef.encode(message.node, writer.uint32(10).fork()).ldelim();
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseDrainRequest();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseDrainReply() {
-  return {};
-}
-var DrainReply = {
-  encode(_, writer = Writer.create()) {
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseDrainReply();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseMemberRequest() {
-  return {
-    node: void 0
-  };
-}
-var MemberRequest = {
-  encode(message, writer = Writer.create()) {
-    if (message.node !== void 0) {
-      NodeRef.encode(message.node, writer.uint32(10).fork()).ldelim();
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseMemberRequest();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseRebalanceRequest() {
-  return {
-    undo: false
-  };
-}
-var RebalanceRequest = {
-  encode(message, writer = Writer.create()) {
-    if (message.undo !== false) {
-      writer.uint32(8).bool(message.undo);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseRebalanceRequest();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 8) {
-            break;
-          }
-          message.undo = reader.bool();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseCopiesRequest() {
-  return {
-    node: void 0,
-    slots: []
-  };
-}
-var CopiesRequest = {
-  encode(message, writer = Writer.create()) {
-    if (message.node !== void 0) {
-      NodeRef.encode(message.node, writer.uint32(10).fork()).ldelim();
-    }
-    writer.uint32(18).fork();
-    for (const v of message.slots) {
-      writer.uint32(v);
-    }
-    writer.ldelim();
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseCopiesRequest();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
-          continue;
-        case 2:
-          if (tag === 16) {
-            reader.countElement();
-            message.slots.push(reader.uint32());
-            continue;
-          }
-          if (tag === 18) {
-            const end22 = reader.uint32() + reader.pos;
-            while (reader.pos < end22) {
-              reader.countElement();
-              message.slots.push(reader.uint32());
-            }
-            reader.expectEnd(end22);
-            continue;
-          }
-          break;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseCopiesReply() {
-  return {
-    copies: []
-  };
-}
-var CopiesReply = {
-  encode(message, writer = Writer.create()) {
-    for (const v of message.copies) {
-      CopyState.encode(v, writer.uint32(10).fork()).ldelim();
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseCopiesReply();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-          reader.countElement();
-          message.copies.push(CopyState.decode(reader, reader.uint32()));
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseCopyState() {
-  return {
-    slot: 0,
-    lastEpoch: 0,
-    lastLsn: 0,
-    keys: 0,
-    bytes: 0,
-    unusable: "",
-    serving: false,
-    salvaged: void 0
-  };
-}
-var CopyState = {
-  encode(message, writer = Writer.create()) {
-    if (message.slot !== 0) {
-      writer.uint32(8).uint32(message.slot);
-    }
-    if (message.lastEpoch !== 0) {
-      writer.uint32(16).uint64(message.lastEpoch);
-    }
-    if (message.lastLsn !== 0) {
-      writer.uint32(24).uint64(message.lastLsn);
-    }
-    if (message.keys !== 0) {
-      writer.uint32(32).uint64(message.keys);
-    }
-    if (message.bytes !== 0) {
-      writer.uint32(40).uint64(message.bytes);
-    }
-    if (message.unusable !== "") {
-      writer.uint32(50).string(message.unusable);
-    }
-    if (message.serving !== false) {
-      writer.uint32(56).bool(message.serving);
-    }
-    if (message.salvaged !== void 0) {
-      SalvageReport.encode(message.salvaged, writer.uint32(66).fork()).ldelim();
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseCopyState();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 8) {
-            break;
-          }
-          message.slot = reader.uint32();
-          continue;
-        case 2:
-          if (tag !== 16) {
-            break;
-          }
-          message.lastEpoch = reader.uint64();
-          continue;
-        case 3:
-          if (tag !== 24) {
-            break;
-          }
-          message.lastLsn = reader.uint64();
-          continue;
-        case 4:
-          if (tag !== 32) {
-            break;
-          }
-          message.keys = reader.uint64();
-          continue;
-        case 5:
-          if (tag !== 40) {
-            break;
-          }
-          message.bytes = reader.uint64();
-          continue;
-        case 6:
-          if (tag !== 50) {
-            break;
-          }
-          message.unusable = reader.string();
-          continue;
-        case 7:
-          if (tag !== 56) {
-            break;
-          }
-          message.serving = reader.bool();
-          continue;
-        case 8:
-          if (tag !== 66) {
-            break;
-          }
-          message.salvaged = SalvageReport.decode(reader, reader.uint32(), message.salvaged);
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseSalvageReport() {
-  return {
-    lineage: 0,
-    lastEpoch: 0,
-    lastLsn: 0,
-    keysKept: 0,
-    keysLost: 0,
-    lost: [],
-    unusable: "",
-    details: void 0
-  };
-}
-var SalvageReport = {
-  encode(message, writer = Writer.create()) {
-    if (message.lineage !== 0) {
-      writer.uint32(8).uint64(message.lineage);
-    }
-    if (message.lastEpoch !== 0) {
-      writer.uint32(16).uint64(message.lastEpoch);
-    }
-    if (message.lastLsn !== 0) {
-      writer.uint32(24).uint64(message.lastLsn);
-    }
-    if (message.keysKept !== 0) {
-      writer.uint32(32).uint64(message.keysKept);
-    }
-    if (message.keysLost !== 0) {
-      writer.uint32(40).uint64(message.keysLost);
-    }
-    for (const v of message.lost) {
-      writer.uint32(50).bytes(v);
-    }
-    if (message.unusable !== "") {
-      writer.uint32(58).string(message.unusable);
-    }
-    if (message.details !== void 0) {
-      SalvageDetails.encode(message.details, writer.uint32(66).fork()).ldelim();
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseSalvageReport();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 8) {
-            break;
-          }
-          message.lineage = reader.uint64();
-          continue;
-        case 2:
-          if (tag !== 16) {
-            break;
-          }
-          message.lastEpoch = reader.uint64();
-          continue;
-        case 3:
-          if (tag !== 24) {
-            break;
-          }
-          message.lastLsn = reader.uint64();
-          continue;
-        case 4:
-          if (tag !== 32) {
-            break;
-          }
-          message.keysKept = reader.uint64();
-          continue;
-        case 5:
-          if (tag !== 40) {
-            break;
-          }
-          message.keysLost = reader.uint64();
-          continue;
-        case 6:
-          if (tag !== 50) {
-            break;
-          }
-          reader.countElement();
-          message.lost.push(reader.bytes());
-          continue;
-        case 7:
-          if (tag !== 58) {
-            break;
-          }
-          message.unusable = reader.string();
-          continue;
-        case 8:
-          if (tag !== 66) {
-            break;
-          }
-          message.details = SalvageDetails.decode(reader, reader.uint32(), message.details);
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseSalvageDetails() {
-  return {
-    lostDbs: [],
-    keysDamaged: 0,
-    damaged: [],
-    damagedDbs: []
-  };
-}
-var SalvageDetails = {
-  encode(message, writer = Writer.create()) {
-    writer.uint32(10).fork();
-    for (const v of message.lostDbs) {
-      writer.uint32(v);
-    }
-    writer.ldelim();
-    if (message.keysDamaged !== 0) {
-      writer.uint32(16).uint64(message.keysDamaged);
-    }
-    for (const v of message.damaged) {
-      writer.uint32(26).bytes(v);
-    }
-    writer.uint32(34).fork();
-    for (const v of message.damagedDbs) {
-      writer.uint32(v);
-    }
-    writer.ldelim();
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseSalvageDetails();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag === 8) {
-            reader.countElement();
-            message.lostDbs.push(reader.uint32());
-            continue;
-          }
-          if (tag === 10) {
-            const end22 = reader.uint32() + reader.pos;
-            while (reader.pos < end22) {
-              reader.countElement();
-              message.lostDbs.push(reader.uint32());
-            }
-            reader.expectEnd(end22);
-            continue;
-          }
-          break;
-        case 2:
-          if (tag !== 16) {
-            break;
-          }
-          message.keysDamaged = reader.uint64();
-          continue;
-        case 3:
-          if (tag !== 26) {
-            break;
-          }
-          reader.countElement();
-          message.damaged.push(reader.bytes());
-          continue;
-        case 4:
-          if (tag === 32) {
-            reader.countElement();
-            message.damagedDbs.push(reader.uint32());
-            continue;
-          }
-          if (tag === 34) {
-            const end22 = reader.uint32() + reader.pos;
-            while (reader.pos < end22) {
-              reader.countElement();
-              message.damagedDbs.push(reader.uint32());
-            }
-            reader.expectEnd(end22);
-            continue;
-          }
-          break;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseForceOwnerRequest() {
-  return {
-    slots: [],
-    node: void 0,
-    by: "",
-    ownerIsDead: false,
-    acceptEmpty: false
-  };
-}
-var ForceOwnerRequest = {
-  encode(message, writer = Writer.create()) {
-    for (const v of message.slots) {
-      ForcedSlot.encode(v, writer.uint32(10).fork()).ldelim();
-    }
-    if (message.node !== void 0) {
-      NodeRef.encode(message.node, writer.uint32(18).fork()).ldelim();
-    }
-    if (message.by !== "") {
-      writer.uint32(26).string(message.by);
-    }
-    if (message.ownerIsDead !== false) {
-      writer.uint32(32).bool(message.ownerIsDead);
-    }
-    if (message.acceptEmpty !== false) {
-      writer.uint32(40).bool(message.acceptEmpty);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseForceOwnerRequest();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-          reader.countElement();
-          message.slots.push(ForcedSlot.decode(reader, reader.uint32()));
-          continue;
-        case 2:
-          if (tag !== 18) {
-            break;
-          }
-          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
-          continue;
-        case 3:
-          if (tag !== 26) {
-            break;
-          }
-          message.by = reader.string();
-          continue;
-        case 4:
-          if (tag !== 32) {
-            break;
-          }
-          message.ownerIsDead = reader.bool();
-          continue;
-        case 5:
-          if (tag !== 40) {
-            break;
-          }
-          message.acceptEmpty = reader.bool();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseForcedSlot() {
-  return {
-    slot: 0,
-    epoch: 0,
-    isrSeq: 0
-  };
-}
-var ForcedSlot = {
-  encode(message, writer = Writer.create()) {
-    if (message.slot !== 0) {
-      writer.uint32(8).uint32(message.slot);
-    }
-    if (message.epoch !== 0) {
-      writer.uint32(16).uint64(message.epoch);
-    }
-    if (message.isrSeq !== 0) {
-      writer.uint32(24).uint64(message.isrSeq);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseForcedSlot();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 8) {
-            break;
-          }
-          message.slot = reader.uint32();
-          continue;
-        case 2:
-          if (tag !== 16) {
-            break;
-          }
-          message.epoch = reader.uint64();
-          continue;
-        case 3:
-          if (tag !== 24) {
-            break;
-          }
-          message.isrSeq = reader.uint64();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseRaiseVersionsRequest() {
-  return {
-    above: 0
-  };
-}
-var RaiseVersionsRequest = {
-  encode(message, writer = Writer.create()) {
-    if (message.above !== 0) {
-      writer.uint32(8).uint64(message.above);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseRaiseVersionsRequest();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 8) {
-            break;
-          }
-          message.above = reader.uint64();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseChangeUserRequest() {
-  return {
-    name: "",
-    change: void 0,
-    passwords: void 0,
-    file: void 0
-  };
-}
-var ChangeUserRequest = {
-  encode(message, writer = Writer.create()) {
-    if (message.name !== "") {
-      writer.uint32(10).string(message.name);
-    }
-    switch (message.change?.$case) {
-      case "add":
-        writer.uint32(18).string(message.change.add);
-        break;
-      case "remove":
-        writer.uint32(24).bool(message.change.remove);
-        break;
-      case "admin":
-        writer.uint32(32).bool(message.change.admin);
-        break;
-      case "allow":
-        Rule.encode(message.change.allow, writer.uint32(42).fork()).ldelim();
-        break;
-      case "edits":
-        UserEdits.encode(message.change.edits, writer.uint32(50).fork()).ldelim();
-        break;
-    }
-    if (message.passwords !== void 0) {
-      PasswordChange.encode(message.passwords, writer.uint32(58).fork()).ldelim();
-    }
-    if (message.file !== void 0) {
-      FileChange.encode(message.file, writer.uint32(66).fork()).ldelim();
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseChangeUserRequest();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-          message.name = reader.string();
-          continue;
-        case 2:
-          if (tag !== 18) {
-            break;
-          }
-          message.change = {
-            $case: "add",
-            add: reader.string()
-          };
-          continue;
-        case 3:
-          if (tag !== 24) {
-            break;
-          }
-          message.change = {
-            $case: "remove",
-            remove: reader.bool()
-          };
-          continue;
-        case 4:
-          if (tag !== 32) {
-            break;
-          }
-          message.change = {
-            $case: "admin",
-            admin: reader.bool()
-          };
-          continue;
-        case 5:
-          if (tag !== 42) {
-            break;
-          }
-          message.change = {
-            $case: "allow",
-            allow: Rule.decode(reader, reader.uint32(), message.change?.$case === "allow" ? message.change.allow : void 0)
-          };
-          continue;
-        case 6:
-          if (tag !== 50) {
-            break;
-          }
-          message.change = {
-            $case: "edits",
-            edits: UserEdits.decode(reader, reader.uint32(), message.change?.$case === "edits" ? message.change.edits : void 0)
-          };
-          continue;
-        case 7:
-          if (tag !== 58) {
-            break;
-          }
-          message.passwords = PasswordChange.decode(reader, reader.uint32(), message.passwords);
-          continue;
-        case 8:
-          if (tag !== 66) {
-            break;
-          }
-          message.file = FileChange.decode(reader, reader.uint32(), message.file);
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseFileChange() {
-  return {
-    lines: [],
-    historyVersion: void 0
-  };
-}
-var FileChange = {
-  encode(message, writer = Writer.create()) {
-    for (const v of message.lines) {
-      PastUser.encode(v, writer.uint32(10).fork()).ldelim();
-    }
-    if (message.historyVersion !== void 0) {
-      writer.uint32(16).uint64(message.historyVersion);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseFileChange();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-          reader.countElement();
-          message.lines.push(PastUser.decode(reader, reader.uint32()));
-          continue;
-        case 2:
-          if (tag !== 16) {
-            break;
-          }
-          message.historyVersion = reader.uint64();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBasePasswordChange() {
-  return {
-    added: [],
-    requirepass: void 0,
-    configured: void 0,
-    restored: void 0
-  };
-}
-var PasswordChange = {
-  encode(message, writer = Writer.create()) {
-    for (const v of message.added) {
-      Password.encode(v, writer.uint32(10).fork()).ldelim();
-    }
-    if (message.requirepass !== void 0) {
-      Password.encode(message.requirepass, writer.uint32(18).fork()).ldelim();
-    }
-    if (message.configured !== void 0) {
-      ConfiguredPassword.encode(message.configured, writer.uint32(26).fork()).ldelim();
-    }
-    if (message.restored !== void 0) {
-      SavedLogins.encode(message.restored, writer.uint32(34).fork()).ldelim();
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBasePasswordChange();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-          reader.countElement();
-          message.added.push(Password.decode(reader, reader.uint32()));
-          continue;
-        case 2:
-          if (tag !== 18) {
-            break;
-          }
-          message.requirepass = Password.decode(reader, reader.uint32(), message.requirepass);
-          continue;
-        case 3:
-          if (tag !== 26) {
-            break;
-          }
-          message.configured = ConfiguredPassword.decode(reader, reader.uint32(), message.configured);
-          continue;
-        case 4:
-          if (tag !== 34) {
-            break;
-          }
-          message.restored = SavedLogins.decode(reader, reader.uint32(), message.restored);
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseConfiguredPassword() {
-  return {
-    machine: "",
-    password: void 0,
-    isChanged: false,
-    declaresDefault: false
-  };
-}
-var ConfiguredPassword = {
-  encode(message, writer = Writer.create()) {
-    if (message.machine !== "") {
-      writer.uint32(10).string(message.machine);
-    }
-    if (message.password !== void 0) {
-      Password.encode(message.password, writer.uint32(18).fork()).ldelim();
-    }
-    if (message.isChanged !== false) {
-      writer.uint32(24).bool(message.isChanged);
-    }
-    if (message.declaresDefault !== false) {
-      writer.uint32(32).bool(message.declaresDefault);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseConfiguredPassword();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-          message.machine = reader.string();
-          continue;
-        case 2:
-          if (tag !== 18) {
-            break;
-          }
-          message.password = Password.decode(reader, reader.uint32(), message.password);
-          continue;
-        case 3:
-          if (tag !== 24) {
-            break;
-          }
-          message.isChanged = reader.bool();
-          continue;
-        case 4:
-          if (tag !== 32) {
-            break;
-          }
-          message.declaresDefault = reader.bool();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseRotateSecretRequest() {
-  return {};
-}
-var RotateSecretRequest = {
-  encode(_, writer = Writer.create()) {
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseRotateSecretRequest();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseRotateSecretReply() {
-  return {};
-}
-var RotateSecretReply = {
-  encode(_, writer = Writer.create()) {
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseRotateSecretReply();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseUserEdits() {
-  return {
-    edits: []
-  };
-}
-var UserEdits = {
-  encode(message, writer = Writer.create()) {
-    for (const v of message.edits) {
-      UserEdit.encode(v, writer.uint32(10).fork()).ldelim();
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseUserEdits();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-          reader.countElement();
-          message.edits.push(UserEdit.decode(reader, reader.uint32()));
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseUserEdit() {
-  return {
-    name: "",
-    rules: [],
-    remove: false,
-    initial: void 0
-  };
-}
-var UserEdit = {
-  encode(message, writer = Writer.create()) {
-    if (message.name !== "") {
-      writer.uint32(10).string(message.name);
-    }
-    for (const v of message.rules) {
-      writer.uint32(18).string(v);
-    }
-    if (message.remove !== false) {
-      writer.uint32(24).bool(message.remove);
-    }
-    if (message.initial !== void 0) {
-      User.encode(message.initial, writer.uint32(34).fork()).ldelim();
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseUserEdit();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-          message.name = reader.string();
-          continue;
-        case 2:
-          if (tag !== 18) {
-            break;
-          }
-          reader.countElement();
-          message.rules.push(reader.string());
-          continue;
-        case 3:
-          if (tag !== 24) {
-            break;
-          }
-          message.remove = reader.bool();
-          continue;
-        case 4:
-          if (tag !== 34) {
-            break;
-          }
-          message.initial = User.decode(reader, reader.uint32(), message.initial);
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseAcceptRingRequest() {
-  return {
-    from: void 0
-  };
-}
-var AcceptRingRequest = {
-  encode(message, writer = Writer.create()) {
-    if (message.from !== void 0) {
-      NodeRef.encode(message.from, writer.uint32(10).fork()).ldelim();
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseAcceptRingRequest();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-          message.from = NodeRef.decode(reader, reader.uint32(), message.from);
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseRecoverRequest() {
-  return {
-    isConfirmed: false,
-    missing: [],
-    isAlone: false,
-    by: ""
-  };
-}
-var RecoverRequest = {
-  encode(message, writer = Writer.create()) {
-    if (message.isConfirmed !== false) {
-      writer.uint32(8).bool(message.isConfirmed);
-    }
-    for (const v of message.missing) {
-      writer.uint32(18).string(v);
-    }
-    if (message.isAlone !== false) {
-      writer.uint32(24).bool(message.isAlone);
-    }
-    if (message.by !== "") {
-      writer.uint32(34).string(message.by);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseRecoverRequest();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 8) {
-            break;
-          }
-          message.isConfirmed = reader.bool();
-          continue;
-        case 2:
-          if (tag !== 18) {
-            break;
-          }
-          reader.countElement();
-          message.missing.push(reader.string());
-          continue;
-        case 3:
-          if (tag !== 24) {
-            break;
-          }
-          message.isAlone = reader.bool();
-          continue;
-        case 4:
-          if (tag !== 34) {
-            break;
-          }
-          message.by = reader.string();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseRecoveryPlan() {
-  return {
-    survivors: [],
-    missing: []
-  };
-}
-var RecoveryPlan = {
-  encode(message, writer = Writer.create()) {
-    for (const v of message.survivors) {
-      writer.uint32(10).string(v);
-    }
-    for (const v of message.missing) {
-      writer.uint32(18).string(v);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseRecoveryPlan();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-          reader.countElement();
-          message.survivors.push(reader.string());
-          continue;
-        case 2:
-          if (tag !== 18) {
-            break;
-          }
-          reader.countElement();
-          message.missing.push(reader.string());
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseSetMaxmemoryRequest() {
-  return {
-    bytes: void 0,
-    policy: void 0,
-    isConfigured: void 0,
-    raisedFrom: void 0,
-    directives: void 0
-  };
-}
-var SetMaxmemoryRequest = {
-  encode(message, writer = Writer.create()) {
-    if (message.bytes !== void 0) {
-      writer.uint32(8).uint64(message.bytes);
-    }
-    if (message.policy !== void 0) {
-      writer.uint32(18).string(message.policy);
-    }
-    if (message.isConfigured !== void 0) {
-      writer.uint32(24).bool(message.isConfigured);
-    }
-    if (message.raisedFrom !== void 0) {
-      writer.uint32(32).uint64(message.raisedFrom);
-    }
-    if (message.directives !== void 0) {
-      writer.uint32(42).string(message.directives);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseSetMaxmemoryRequest();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 8) {
-            break;
-          }
-          message.bytes = reader.uint64();
-          continue;
-        case 2:
-          if (tag !== 18) {
-            break;
-          }
-          message.policy = reader.string();
-          continue;
-        case 3:
-          if (tag !== 24) {
-            break;
-          }
-          message.isConfigured = reader.bool();
-          continue;
-        case 4:
-          if (tag !== 32) {
-            break;
-          }
-          message.raisedFrom = reader.uint64();
-          continue;
-        case 5:
-          if (tag !== 42) {
-            break;
-          }
-          message.directives = reader.string();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseSetKeyspaceEventsRequest() {
-  return {
-    classes: ""
-  };
-}
-var SetKeyspaceEventsRequest = {
-  encode(message, writer = Writer.create()) {
-    if (message.classes !== "") {
-      writer.uint32(10).string(message.classes);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseSetKeyspaceEventsRequest();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-          message.classes = reader.string();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseFinalExportRequest() {
-  return {
-    step: "",
-    exporter: "",
-    target: "",
-    willFinish: void 0
-  };
-}
-var FinalExportRequest = {
-  encode(message, writer = Writer.create()) {
-    if (message.step !== "") {
-      writer.uint32(10).string(message.step);
-    }
-    if (message.exporter !== "") {
-      writer.uint32(18).string(message.exporter);
-    }
-    if (message.target !== "") {
-      writer.uint32(26).string(message.target);
-    }
-    if (message.willFinish !== void 0) {
-      writer.uint32(32).bool(message.willFinish);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseFinalExportRequest();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-          message.step = reader.string();
-          continue;
-        case 2:
-          if (tag !== 18) {
-            break;
-          }
-          message.exporter = reader.string();
-          continue;
-        case 3:
-          if (tag !== 26) {
-            break;
-          }
-          message.target = reader.string();
-          continue;
-        case 4:
-          if (tag !== 32) {
-            break;
-          }
-          message.willFinish = reader.bool();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseSetLoaderRequest() {
-  return {
-    loader: void 0,
-    replaces: ""
-  };
-}
-var SetLoaderRequest = {
-  encode(message, writer = Writer.create()) {
-    if (message.loader !== void 0) {
-      writer.uint32(10).string(message.loader);
-    }
-    if (message.replaces !== "") {
-      writer.uint32(18).string(message.replaces);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseSetLoaderRequest();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-          message.loader = reader.string();
-          continue;
-        case 2:
-          if (tag !== 18) {
-            break;
-          }
-          message.replaces = reader.string();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseSetFollowingRequest() {
-  return {
-    following: void 0,
-    replaces: "",
-    usedBytes: void 0
-  };
-}
-var SetFollowingRequest = {
-  encode(message, writer = Writer.create()) {
-    if (message.following !== void 0) {
-      Following.encode(message.following, writer.uint32(10).fork()).ldelim();
-    }
-    if (message.replaces !== "") {
-      writer.uint32(18).string(message.replaces);
-    }
-    if (message.usedBytes !== void 0) {
-      writer.uint32(24).uint64(message.usedBytes);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseSetFollowingRequest();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-          message.following = Following.decode(reader, reader.uint32(), message.following);
-          continue;
-        case 2:
-          if (tag !== 18) {
-            break;
-          }
-          message.replaces = reader.string();
-          continue;
-        case 3:
-          if (tag !== 24) {
-            break;
-          }
-          message.usedBytes = reader.uint64();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseArchiveRequest() {
-  return {
-    action: "",
-    name: "",
-    through: void 0
-  };
-}
-var ArchiveRequest = {
-  encode(message, writer = Writer.create()) {
-    if (message.action !== "") {
-      writer.uint32(10).string(message.action);
-    }
-    if (message.name !== "") {
-      writer.uint32(18).string(message.name);
-    }
-    if (message.through !== void 0) {
-      writer.uint32(24).uint64(message.through);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseArchiveRequest();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-          message.action = reader.string();
-          continue;
-        case 2:
-          if (tag !== 18) {
-            break;
-          }
-          message.name = reader.string();
-          continue;
-        case 3:
-          if (tag !== 24) {
-            break;
-          }
-          message.through = reader.uint64();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseArchiveReply() {
-  return {
-    url: "",
-    cut: 0,
-    atMs: 0,
-    keyFile: void 0
-  };
-}
-var ArchiveReply = {
-  encode(message, writer = Writer.create()) {
-    if (message.url !== "") {
-      writer.uint32(10).string(message.url);
-    }
-    if (message.cut !== 0) {
-      writer.uint32(16).uint64(message.cut);
-    }
-    if (message.atMs !== 0) {
-      writer.uint32(25).double(message.atMs);
-    }
-    if (message.keyFile !== void 0) {
-      writer.uint32(34).string(message.keyFile);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseArchiveReply();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-          message.url = reader.string();
-          continue;
-        case 2:
-          if (tag !== 16) {
-            break;
-          }
-          message.cut = reader.uint64();
-          continue;
-        case 3:
-          if (tag !== 25) {
-            break;
-          }
-          message.atMs = reader.double();
-          continue;
-        case 4:
-          if (tag !== 34) {
-            break;
-          }
-          message.keyFile = reader.string();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseFlushMark() {
-  return {
-    id: void 0,
-    isOff: void 0
-  };
-}
-var FlushMark = {
-  encode(message, writer = Writer.create()) {
-    if (message.id !== void 0) {
-      writer.uint32(8).uint32(message.id);
-    }
-    if (message.isOff !== void 0) {
-      writer.uint32(16).bool(message.isOff);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseFlushMark();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 8) {
-            break;
-          }
-          message.id = reader.uint32();
-          continue;
-        case 2:
-          if (tag !== 16) {
-            break;
-          }
-          message.isOff = reader.bool();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-var AdminDefinition = {
-  name: "Admin",
-  fullName: "kv.v1.Admin",
-  methods: {
-    /**
-     * To the active master, or to the node itself: remove a node, alive or dead, and replace its replicas. Replies once
-     * the drain has begun. A live data node or standby exits when it has left.
-     */
-    drain: {
-      name: "Drain",
-      requestType: DrainRequest,
-      requestStream: false,
-      responseType: DrainReply,
-      responseStream: false,
-      options: {}
-    },
-    /** To the active master: cancel the drain of a node, or let a drained node join again. Replies with the new ring. */
-    undoDrain: {
-      name: "UndoDrain",
-      requestType: MemberRequest,
-      requestStream: false,
-      responseType: Ring,
-      responseStream: false,
-      options: {}
-    },
-    /** To the active master: move slot 0 to this node. Replies with the new ring, before the slot has moved. */
-    switchPrimary: {
-      name: "SwitchPrimary",
-      requestType: MemberRequest,
-      requestStream: false,
-      responseType: Ring,
-      responseStream: false,
-      options: {}
-    },
-    /** To the active master of `kv server --peers`: give all slots to this node, and drain all others at once. */
-    keepOnly: {
-      name: "KeepOnly",
-      requestType: MemberRequest,
-      requestStream: false,
-      responseType: Ring,
-      responseStream: false,
-      options: {}
-    },
-    /** To the active master: balance the number of slots per data node. Replies with the ring that assigns them. */
-    rebalance: {
-      name: "Rebalance",
-      requestType: RebalanceRequest,
-      requestStream: false,
-      responseType: Ring,
-      responseStream: false,
-      options: {}
-    },
-    /** To a data node or standby: the state of its replicas of these slots. */
-    copies: {
-      name: "Copies",
-      requestType: CopiesRequest,
-      requestStream: false,
-      responseType: CopiesReply,
-      responseStream: false,
-      options: {}
-    },
-    /**
-     * To the active master: give slots without a complete live replica to a node that may lack acknowledged writes, or
-     * salvage the readable part of a corrupt last replica. Replies with the new ring.
-     */
-    forceOwner: {
-      name: "ForceOwner",
-      requestType: ForceOwnerRequest,
-      requestStream: false,
-      responseType: Ring,
-      responseStream: false,
-      options: {}
-    },
-    /**
-     * To a master that has halted because the coordinator's ring differs from the nodes': adopt the nodes' ring.
-     * To the active master: replace its cluster with that of a node that its status lists in `foreign`.
-     */
-    acceptRing: {
-      name: "AcceptRing",
-      requestType: AcceptRingRequest,
-      requestStream: false,
-      responseType: Ring,
-      responseStream: false,
-      options: {}
-    },
-    /** To a node of `kv server --peers` whose ZooKeeper has no majority: go on without the machines that are missing. */
-    recover: {
-      name: "Recover",
-      requestType: RecoverRequest,
-      requestStream: false,
-      responseType: RecoveryPlan,
-      responseStream: false,
-      options: {}
-    },
-    /** To the active master: add a user, remove one, or change a user's rights. Replies with the new ring. */
-    changeUser: {
-      name: "ChangeUser",
-      requestType: ChangeUserRequest,
-      requestStream: false,
-      responseType: Ring,
-      responseStream: false,
-      options: {}
-    },
-    /** To a node of `kv server --peers`: give the machines a new secret. Replies when none accepts the former one. */
-    rotateSecret: {
-      name: "RotateSecret",
-      requestType: RotateSecretRequest,
-      requestStream: false,
-      responseType: RotateSecretReply,
-      responseStream: false,
-      options: {}
-    },
-    /**
-     * To the active master: give all later writes higher versions. Clients of a lost cluster may have seen versions above
-     * those in its backup, and these must not be issued again.
-     */
-    raiseVersions: {
-      name: "RaiseVersions",
-      requestType: RaiseVersionsRequest,
-      requestStream: false,
-      responseType: Ring,
-      responseStream: false,
-      options: {}
-    },
-    /** To the active master: store a mark in the archive, allow writes again after a final one, or take the archive over. */
-    archive: {
-      name: "Archive",
-      requestType: ArchiveRequest,
-      requestStream: false,
-      responseType: ArchiveReply,
-      responseStream: false,
-      options: {}
-    },
-    /** To the active master, from a front end that is about to flush: first take a cut, and then name it "before-flush". */
-    markFlush: {
-      name: "MarkFlush",
-      requestType: FlushMark,
-      requestStream: false,
-      responseType: FlushMark,
-      responseStream: false,
-      options: {}
-    },
-    /** To the active master: bound the cluster's data, or say what happens at that bound. */
-    setMaxmemory: {
-      name: "SetMaxmemory",
-      requestType: SetMaxmemoryRequest,
-      requestStream: false,
-      responseType: Ring,
-      responseStream: false,
-      options: {}
-    },
-    /** To the active master: choose the keyspace notifications of all front ends. */
-    setKeyspaceEvents: {
-      name: "SetKeyspaceEvents",
-      requestType: SetKeyspaceEventsRequest,
-      requestStream: false,
-      responseType: Ring,
-      responseStream: false,
-      options: {}
-    },
-    /** To the active master: begin or end following a Redis, or fence off the last writer. */
-    setFollowing: {
-      name: "SetFollowing",
-      requestType: SetFollowingRequest,
-      requestStream: false,
-      responseType: Ring,
-      responseStream: false,
-      options: {}
-    },
-    /** To the active master: take over the load of a new cluster, or end it. */
-    setLoader: {
-      name: "SetLoader",
-      requestType: SetLoaderRequest,
-      requestStream: false,
-      responseType: Ring,
-      responseStream: false,
-      options: {}
-    },
-    /** To the active master: seal the cluster for `kv export --final`, or unseal it. */
-    stepFinalExport: {
-      name: "StepFinalExport",
-      requestType: FinalExportRequest,
-      requestStream: false,
-      responseType: Ring,
-      responseStream: false,
-      options: {}
-    },
-    /** To the active master: replies with the ring, once the coordinator has confirmed that there is no later one. */
-    confirmRing: {
-      name: "ConfirmRing",
-      requestType: ConfirmRingRequest,
-      requestStream: false,
-      responseType: Ring,
-      responseStream: false,
-      options: {}
-    }
-  }
-};
 
 // proto/gen/kv/v1/kv.ts
 var ErrorCode = /* @__PURE__ */ function(ErrorCode2) {
@@ -7729,7 +5965,8 @@ function createBasePingReply() {
     role: "",
     active: false,
     ringVersion: 0,
-    node: void 0
+    node: void 0,
+    isStopping: void 0
   };
 }
 var PingReply = {
@@ -7745,6 +5982,9 @@ var PingReply = {
     }
     if (message.node !== void 0) {
       NodeRef.encode(message.node, writer.uint32(34).fork()).ldelim();
+    }
+    if (message.isStopping !== void 0) {
+      writer.uint32(40).bool(message.isStopping);
     }
     return writer;
   },
@@ -7778,6 +6018,12 @@ var PingReply = {
             break;
           }
           message.node = NodeRef.decode(reader, reader.uint32(), message.node);
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.isStopping = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -8152,7 +6398,9 @@ function createBaseFollowerStatus() {
     slots: 0,
     inSync: 0,
     lag: 0,
-    transfer: void 0
+    transfer: void 0,
+    lagBytes: void 0,
+    catchUpMs: void 0
   };
 }
 var FollowerStatus = {
@@ -8174,6 +6422,12 @@ var FollowerStatus = {
     }
     if (message.transfer !== void 0) {
       TransferStatus.encode(message.transfer, writer.uint32(50).fork()).ldelim();
+    }
+    if (message.lagBytes !== void 0) {
+      writer.uint32(57).double(message.lagBytes);
+    }
+    if (message.catchUpMs !== void 0) {
+      writer.uint32(65).double(message.catchUpMs);
     }
     return writer;
   },
@@ -8219,6 +6473,18 @@ var FollowerStatus = {
             break;
           }
           message.transfer = TransferStatus.decode(reader, reader.uint32(), message.transfer);
+          continue;
+        case 7:
+          if (tag !== 57) {
+            break;
+          }
+          message.lagBytes = reader.double();
+          continue;
+        case 8:
+          if (tag !== 65) {
+            break;
+          }
+          message.catchUpMs = reader.double();
           continue;
       }
       reader.skip(tag);
@@ -8418,7 +6684,9 @@ function createBaseStatusReply() {
     syncMs: void 0,
     wallMs: void 0,
     launch: void 0,
-    indexes: void 0
+    indexes: void 0,
+    tls: void 0,
+    sharedSettings: void 0
   };
 }
 var StatusReply = {
@@ -8550,6 +6818,12 @@ var StatusReply = {
     }
     if (message.indexes !== void 0) {
       IndexesStatus.encode(message.indexes, writer.uint32(874).fork()).ldelim();
+    }
+    if (message.tls !== void 0) {
+      writer.uint32(978).string(message.tls);
+    }
+    if (message.sharedSettings !== void 0) {
+      ServerSettings.encode(message.sharedSettings, writer.uint32(986).fork()).ldelim();
     }
     return writer;
   },
@@ -8826,6 +7100,145 @@ var StatusReply = {
           }
           message.indexes = IndexesStatus.decode(reader, reader.uint32(), message.indexes);
           continue;
+        case 122:
+          if (tag !== 978) {
+            break;
+          }
+          message.tls = reader.string();
+          continue;
+        case 123:
+          if (tag !== 986) {
+            break;
+          }
+          message.sharedSettings = ServerSettings.decode(reader, reader.uint32(), message.sharedSettings);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseServerSettings() {
+  return {
+    values: []
+  };
+}
+var ServerSettings = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.values) {
+      SettingValue.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseServerSettings();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.values.push(SettingValue.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseSettingValue() {
+  return {
+    name: "",
+    value: ""
+  };
+}
+var SettingValue = {
+  encode(message, writer = Writer.create()) {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSettingValue();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.name = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.value = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBasePod() {
+  return {
+    name: "",
+    namespace: "",
+    helmRelease: ""
+  };
+}
+var Pod = {
+  encode(message, writer = Writer.create()) {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.namespace !== "") {
+      writer.uint32(18).string(message.namespace);
+    }
+    if (message.helmRelease !== "") {
+      writer.uint32(26).string(message.helmRelease);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBasePod();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.name = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.namespace = reader.string();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.helmRelease = reader.string();
+          continue;
       }
       reader.skip(tag);
     }
@@ -8841,7 +7254,8 @@ function createBaseLaunch() {
     redis: "",
     isRedisOpen: false,
     sentinelName: "",
-    hostMemoryBytes: void 0
+    hostMemoryBytes: void 0,
+    pod: void 0
   };
 }
 var Launch = {
@@ -8866,6 +7280,9 @@ var Launch = {
     }
     if (message.hostMemoryBytes !== void 0) {
       writer.uint32(56).uint64(message.hostMemoryBytes);
+    }
+    if (message.pod !== void 0) {
+      Pod.encode(message.pod, writer.uint32(66).fork()).ldelim();
     }
     return writer;
   },
@@ -8917,6 +7334,12 @@ var Launch = {
             break;
           }
           message.hostMemoryBytes = reader.uint64();
+          continue;
+        case 8:
+          if (tag !== 66) {
+            break;
+          }
+          message.pod = Pod.decode(reader, reader.uint32(), message.pod);
           continue;
       }
       reader.skip(tag);
@@ -9739,7 +8162,8 @@ var ArchiveStatus = {
 function createBaseIndexesStatus() {
   return {
     unready: [],
-    awaitedSlots: []
+    awaitedSlots: [],
+    leftOut: []
   };
 }
 var IndexesStatus = {
@@ -9752,6 +8176,9 @@ var IndexesStatus = {
       writer.uint32(v);
     }
     writer.ldelim();
+    for (const v of message.leftOut) {
+      LeftOutDocuments.encode(v, writer.uint32(26).fork()).ldelim();
+    }
     return writer;
   },
   decode(input, length, into) {
@@ -9784,6 +8211,65 @@ var IndexesStatus = {
             continue;
           }
           break;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          reader.countElement();
+          message.leftOut.push(LeftOutDocuments.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseLeftOutDocuments() {
+  return {
+    name: "",
+    documents: 0,
+    cause: ""
+  };
+}
+var LeftOutDocuments = {
+  encode(message, writer = Writer.create()) {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.documents !== 0) {
+      writer.uint32(16).uint64(message.documents);
+    }
+    if (message.cause !== "") {
+      writer.uint32(26).string(message.cause);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseLeftOutDocuments();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.name = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.documents = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.cause = reader.string();
+          continue;
       }
       reader.skip(tag);
     }
@@ -9997,6 +8483,1926 @@ var RoutingDefinition = {
       requestType: IdentifyRequest,
       requestStream: false,
       responseType: Identity,
+      responseStream: false,
+      options: {}
+    }
+  }
+};
+
+// proto/gen/kv/v1/admin.ts
+function createBaseConfirmRingRequest() {
+  return {};
+}
+var ConfirmRingRequest = {
+  encode(_, writer = Writer.create()) {
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseConfirmRingRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseDrainRequest() {
+  return {
+    node: void 0
+  };
+}
+var DrainRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.node !== void 0) {
+      NodeRef.encode(message.node, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseDrainRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseDrainReply() {
+  return {};
+}
+var DrainReply = {
+  encode(_, writer = Writer.create()) {
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseDrainReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseMemberRequest() {
+  return {
+    node: void 0
+  };
+}
+var MemberRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.node !== void 0) {
+      NodeRef.encode(message.node, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseMemberRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseRebalanceRequest() {
+  return {
+    undo: false
+  };
+}
+var RebalanceRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.undo !== false) {
+      writer.uint32(8).bool(message.undo);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRebalanceRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.undo = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseCopiesRequest() {
+  return {
+    node: void 0,
+    slots: []
+  };
+}
+var CopiesRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.node !== void 0) {
+      NodeRef.encode(message.node, writer.uint32(10).fork()).ldelim();
+    }
+    writer.uint32(18).fork();
+    for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseCopiesRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
+          continue;
+        case 2:
+          if (tag === 16) {
+            reader.countElement();
+            message.slots.push(reader.uint32());
+            continue;
+          }
+          if (tag === 18) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseCopiesReply() {
+  return {
+    copies: []
+  };
+}
+var CopiesReply = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.copies) {
+      CopyState.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseCopiesReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.copies.push(CopyState.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseCopyState() {
+  return {
+    slot: 0,
+    lastEpoch: 0,
+    lastLsn: 0,
+    keys: 0,
+    bytes: 0,
+    unusable: "",
+    serving: false,
+    salvaged: void 0
+  };
+}
+var CopyState = {
+  encode(message, writer = Writer.create()) {
+    if (message.slot !== 0) {
+      writer.uint32(8).uint32(message.slot);
+    }
+    if (message.lastEpoch !== 0) {
+      writer.uint32(16).uint64(message.lastEpoch);
+    }
+    if (message.lastLsn !== 0) {
+      writer.uint32(24).uint64(message.lastLsn);
+    }
+    if (message.keys !== 0) {
+      writer.uint32(32).uint64(message.keys);
+    }
+    if (message.bytes !== 0) {
+      writer.uint32(40).uint64(message.bytes);
+    }
+    if (message.unusable !== "") {
+      writer.uint32(50).string(message.unusable);
+    }
+    if (message.serving !== false) {
+      writer.uint32(56).bool(message.serving);
+    }
+    if (message.salvaged !== void 0) {
+      SalvageReport.encode(message.salvaged, writer.uint32(66).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseCopyState();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.slot = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.lastEpoch = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.lastLsn = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.keys = reader.uint64();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.bytes = reader.uint64();
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+          message.unusable = reader.string();
+          continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+          message.serving = reader.bool();
+          continue;
+        case 8:
+          if (tag !== 66) {
+            break;
+          }
+          message.salvaged = SalvageReport.decode(reader, reader.uint32(), message.salvaged);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseSalvageReport() {
+  return {
+    lineage: 0,
+    lastEpoch: 0,
+    lastLsn: 0,
+    keysKept: 0,
+    keysLost: 0,
+    lost: [],
+    unusable: "",
+    details: void 0
+  };
+}
+var SalvageReport = {
+  encode(message, writer = Writer.create()) {
+    if (message.lineage !== 0) {
+      writer.uint32(8).uint64(message.lineage);
+    }
+    if (message.lastEpoch !== 0) {
+      writer.uint32(16).uint64(message.lastEpoch);
+    }
+    if (message.lastLsn !== 0) {
+      writer.uint32(24).uint64(message.lastLsn);
+    }
+    if (message.keysKept !== 0) {
+      writer.uint32(32).uint64(message.keysKept);
+    }
+    if (message.keysLost !== 0) {
+      writer.uint32(40).uint64(message.keysLost);
+    }
+    for (const v of message.lost) {
+      writer.uint32(50).bytes(v);
+    }
+    if (message.unusable !== "") {
+      writer.uint32(58).string(message.unusable);
+    }
+    if (message.details !== void 0) {
+      SalvageDetails.encode(message.details, writer.uint32(66).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSalvageReport();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.lineage = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.lastEpoch = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.lastLsn = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.keysKept = reader.uint64();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.keysLost = reader.uint64();
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+          reader.countElement();
+          message.lost.push(reader.bytes());
+          continue;
+        case 7:
+          if (tag !== 58) {
+            break;
+          }
+          message.unusable = reader.string();
+          continue;
+        case 8:
+          if (tag !== 66) {
+            break;
+          }
+          message.details = SalvageDetails.decode(reader, reader.uint32(), message.details);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseSalvageDetails() {
+  return {
+    lostDbs: [],
+    keysDamaged: 0,
+    damaged: [],
+    damagedDbs: []
+  };
+}
+var SalvageDetails = {
+  encode(message, writer = Writer.create()) {
+    writer.uint32(10).fork();
+    for (const v of message.lostDbs) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    if (message.keysDamaged !== 0) {
+      writer.uint32(16).uint64(message.keysDamaged);
+    }
+    for (const v of message.damaged) {
+      writer.uint32(26).bytes(v);
+    }
+    writer.uint32(34).fork();
+    for (const v of message.damagedDbs) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSalvageDetails();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag === 8) {
+            reader.countElement();
+            message.lostDbs.push(reader.uint32());
+            continue;
+          }
+          if (tag === 10) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.lostDbs.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.keysDamaged = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          reader.countElement();
+          message.damaged.push(reader.bytes());
+          continue;
+        case 4:
+          if (tag === 32) {
+            reader.countElement();
+            message.damagedDbs.push(reader.uint32());
+            continue;
+          }
+          if (tag === 34) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.damagedDbs.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseForceOwnerRequest() {
+  return {
+    slots: [],
+    node: void 0,
+    by: "",
+    ownerIsDead: false,
+    acceptEmpty: false
+  };
+}
+var ForceOwnerRequest = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.slots) {
+      ForcedSlot.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.node !== void 0) {
+      NodeRef.encode(message.node, writer.uint32(18).fork()).ldelim();
+    }
+    if (message.by !== "") {
+      writer.uint32(26).string(message.by);
+    }
+    if (message.ownerIsDead !== false) {
+      writer.uint32(32).bool(message.ownerIsDead);
+    }
+    if (message.acceptEmpty !== false) {
+      writer.uint32(40).bool(message.acceptEmpty);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseForceOwnerRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.slots.push(ForcedSlot.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.by = reader.string();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.ownerIsDead = reader.bool();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.acceptEmpty = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseForcedSlot() {
+  return {
+    slot: 0,
+    epoch: 0,
+    isrSeq: 0
+  };
+}
+var ForcedSlot = {
+  encode(message, writer = Writer.create()) {
+    if (message.slot !== 0) {
+      writer.uint32(8).uint32(message.slot);
+    }
+    if (message.epoch !== 0) {
+      writer.uint32(16).uint64(message.epoch);
+    }
+    if (message.isrSeq !== 0) {
+      writer.uint32(24).uint64(message.isrSeq);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseForcedSlot();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.slot = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.epoch = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.isrSeq = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseRaiseVersionsRequest() {
+  return {
+    above: 0
+  };
+}
+var RaiseVersionsRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.above !== 0) {
+      writer.uint32(8).uint64(message.above);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRaiseVersionsRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.above = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseChangeUserRequest() {
+  return {
+    name: "",
+    change: void 0,
+    passwords: void 0,
+    file: void 0
+  };
+}
+var ChangeUserRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    switch (message.change?.$case) {
+      case "add":
+        writer.uint32(18).string(message.change.add);
+        break;
+      case "remove":
+        writer.uint32(24).bool(message.change.remove);
+        break;
+      case "admin":
+        writer.uint32(32).bool(message.change.admin);
+        break;
+      case "allow":
+        Rule.encode(message.change.allow, writer.uint32(42).fork()).ldelim();
+        break;
+      case "edits":
+        UserEdits.encode(message.change.edits, writer.uint32(50).fork()).ldelim();
+        break;
+    }
+    if (message.passwords !== void 0) {
+      PasswordChange.encode(message.passwords, writer.uint32(58).fork()).ldelim();
+    }
+    if (message.file !== void 0) {
+      FileChange.encode(message.file, writer.uint32(66).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseChangeUserRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.name = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.change = {
+            $case: "add",
+            add: reader.string()
+          };
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.change = {
+            $case: "remove",
+            remove: reader.bool()
+          };
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.change = {
+            $case: "admin",
+            admin: reader.bool()
+          };
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+          message.change = {
+            $case: "allow",
+            allow: Rule.decode(reader, reader.uint32(), message.change?.$case === "allow" ? message.change.allow : void 0)
+          };
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+          message.change = {
+            $case: "edits",
+            edits: UserEdits.decode(reader, reader.uint32(), message.change?.$case === "edits" ? message.change.edits : void 0)
+          };
+          continue;
+        case 7:
+          if (tag !== 58) {
+            break;
+          }
+          message.passwords = PasswordChange.decode(reader, reader.uint32(), message.passwords);
+          continue;
+        case 8:
+          if (tag !== 66) {
+            break;
+          }
+          message.file = FileChange.decode(reader, reader.uint32(), message.file);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseFileChange() {
+  return {
+    lines: [],
+    historyVersion: void 0
+  };
+}
+var FileChange = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.lines) {
+      PastUser.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.historyVersion !== void 0) {
+      writer.uint32(16).uint64(message.historyVersion);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFileChange();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.lines.push(PastUser.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.historyVersion = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBasePasswordChange() {
+  return {
+    added: [],
+    requirepass: void 0,
+    configured: void 0,
+    restored: void 0
+  };
+}
+var PasswordChange = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.added) {
+      Password.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.requirepass !== void 0) {
+      Password.encode(message.requirepass, writer.uint32(18).fork()).ldelim();
+    }
+    if (message.configured !== void 0) {
+      ConfiguredPassword.encode(message.configured, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.restored !== void 0) {
+      SavedLogins.encode(message.restored, writer.uint32(34).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBasePasswordChange();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.added.push(Password.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.requirepass = Password.decode(reader, reader.uint32(), message.requirepass);
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.configured = ConfiguredPassword.decode(reader, reader.uint32(), message.configured);
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.restored = SavedLogins.decode(reader, reader.uint32(), message.restored);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseConfiguredPassword() {
+  return {
+    machine: "",
+    password: void 0,
+    isChanged: false,
+    declaresDefault: false
+  };
+}
+var ConfiguredPassword = {
+  encode(message, writer = Writer.create()) {
+    if (message.machine !== "") {
+      writer.uint32(10).string(message.machine);
+    }
+    if (message.password !== void 0) {
+      Password.encode(message.password, writer.uint32(18).fork()).ldelim();
+    }
+    if (message.isChanged !== false) {
+      writer.uint32(24).bool(message.isChanged);
+    }
+    if (message.declaresDefault !== false) {
+      writer.uint32(32).bool(message.declaresDefault);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseConfiguredPassword();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.machine = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.password = Password.decode(reader, reader.uint32(), message.password);
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.isChanged = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.declaresDefault = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseRotateSecretRequest() {
+  return {};
+}
+var RotateSecretRequest = {
+  encode(_, writer = Writer.create()) {
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRotateSecretRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseRotateSecretReply() {
+  return {};
+}
+var RotateSecretReply = {
+  encode(_, writer = Writer.create()) {
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRotateSecretReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseRequireTlsRequest() {
+  return {};
+}
+var RequireTlsRequest = {
+  encode(_, writer = Writer.create()) {
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRequireTlsRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseSettingsRequest() {
+  return {};
+}
+var SettingsRequest = {
+  encode(_, writer = Writer.create()) {
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSettingsRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseUserEdits() {
+  return {
+    edits: []
+  };
+}
+var UserEdits = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.edits) {
+      UserEdit.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseUserEdits();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.edits.push(UserEdit.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseUserEdit() {
+  return {
+    name: "",
+    rules: [],
+    remove: false,
+    initial: void 0
+  };
+}
+var UserEdit = {
+  encode(message, writer = Writer.create()) {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    for (const v of message.rules) {
+      writer.uint32(18).string(v);
+    }
+    if (message.remove !== false) {
+      writer.uint32(24).bool(message.remove);
+    }
+    if (message.initial !== void 0) {
+      User.encode(message.initial, writer.uint32(34).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseUserEdit();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.name = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          reader.countElement();
+          message.rules.push(reader.string());
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.remove = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.initial = User.decode(reader, reader.uint32(), message.initial);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseAcceptRingRequest() {
+  return {
+    from: void 0
+  };
+}
+var AcceptRingRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.from !== void 0) {
+      NodeRef.encode(message.from, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseAcceptRingRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.from = NodeRef.decode(reader, reader.uint32(), message.from);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseRecoverRequest() {
+  return {
+    isConfirmed: false,
+    missing: [],
+    isAlone: false,
+    by: ""
+  };
+}
+var RecoverRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.isConfirmed !== false) {
+      writer.uint32(8).bool(message.isConfirmed);
+    }
+    for (const v of message.missing) {
+      writer.uint32(18).string(v);
+    }
+    if (message.isAlone !== false) {
+      writer.uint32(24).bool(message.isAlone);
+    }
+    if (message.by !== "") {
+      writer.uint32(34).string(message.by);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRecoverRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.isConfirmed = reader.bool();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          reader.countElement();
+          message.missing.push(reader.string());
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.isAlone = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.by = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseRecoveryPlan() {
+  return {
+    survivors: [],
+    missing: []
+  };
+}
+var RecoveryPlan = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.survivors) {
+      writer.uint32(10).string(v);
+    }
+    for (const v of message.missing) {
+      writer.uint32(18).string(v);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRecoveryPlan();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.survivors.push(reader.string());
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          reader.countElement();
+          message.missing.push(reader.string());
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseSetMaxmemoryRequest() {
+  return {
+    bytes: void 0,
+    policy: void 0,
+    isConfigured: void 0,
+    raisedFrom: void 0,
+    directives: void 0,
+    isSuspended: void 0
+  };
+}
+var SetMaxmemoryRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.bytes !== void 0) {
+      writer.uint32(8).uint64(message.bytes);
+    }
+    if (message.policy !== void 0) {
+      writer.uint32(18).string(message.policy);
+    }
+    if (message.isConfigured !== void 0) {
+      writer.uint32(24).bool(message.isConfigured);
+    }
+    if (message.raisedFrom !== void 0) {
+      writer.uint32(32).uint64(message.raisedFrom);
+    }
+    if (message.directives !== void 0) {
+      writer.uint32(42).string(message.directives);
+    }
+    if (message.isSuspended !== void 0) {
+      writer.uint32(48).bool(message.isSuspended);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSetMaxmemoryRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.bytes = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.policy = reader.string();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.isConfigured = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.raisedFrom = reader.uint64();
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+          message.directives = reader.string();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+          message.isSuspended = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseSetKeyspaceEventsRequest() {
+  return {
+    classes: ""
+  };
+}
+var SetKeyspaceEventsRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.classes !== "") {
+      writer.uint32(10).string(message.classes);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSetKeyspaceEventsRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.classes = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseFinalExportRequest() {
+  return {
+    step: "",
+    exporter: "",
+    target: "",
+    willFinish: void 0
+  };
+}
+var FinalExportRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.step !== "") {
+      writer.uint32(10).string(message.step);
+    }
+    if (message.exporter !== "") {
+      writer.uint32(18).string(message.exporter);
+    }
+    if (message.target !== "") {
+      writer.uint32(26).string(message.target);
+    }
+    if (message.willFinish !== void 0) {
+      writer.uint32(32).bool(message.willFinish);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFinalExportRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.step = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.exporter = reader.string();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.target = reader.string();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.willFinish = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseSetLoaderRequest() {
+  return {
+    loader: void 0,
+    replaces: ""
+  };
+}
+var SetLoaderRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.loader !== void 0) {
+      writer.uint32(10).string(message.loader);
+    }
+    if (message.replaces !== "") {
+      writer.uint32(18).string(message.replaces);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSetLoaderRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.loader = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.replaces = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseSetFollowingRequest() {
+  return {
+    following: void 0,
+    replaces: "",
+    usedBytes: void 0
+  };
+}
+var SetFollowingRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.following !== void 0) {
+      Following.encode(message.following, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.replaces !== "") {
+      writer.uint32(18).string(message.replaces);
+    }
+    if (message.usedBytes !== void 0) {
+      writer.uint32(24).uint64(message.usedBytes);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSetFollowingRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.following = Following.decode(reader, reader.uint32(), message.following);
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.replaces = reader.string();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.usedBytes = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseArchiveRequest() {
+  return {
+    action: "",
+    name: "",
+    through: void 0
+  };
+}
+var ArchiveRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.action !== "") {
+      writer.uint32(10).string(message.action);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    if (message.through !== void 0) {
+      writer.uint32(24).uint64(message.through);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseArchiveRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.action = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.name = reader.string();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.through = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseArchiveReply() {
+  return {
+    url: "",
+    cut: 0,
+    atMs: 0,
+    keyFile: void 0
+  };
+}
+var ArchiveReply = {
+  encode(message, writer = Writer.create()) {
+    if (message.url !== "") {
+      writer.uint32(10).string(message.url);
+    }
+    if (message.cut !== 0) {
+      writer.uint32(16).uint64(message.cut);
+    }
+    if (message.atMs !== 0) {
+      writer.uint32(25).double(message.atMs);
+    }
+    if (message.keyFile !== void 0) {
+      writer.uint32(34).string(message.keyFile);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseArchiveReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.url = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.cut = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 25) {
+            break;
+          }
+          message.atMs = reader.double();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.keyFile = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseFlushMark() {
+  return {
+    id: void 0,
+    isOff: void 0
+  };
+}
+var FlushMark = {
+  encode(message, writer = Writer.create()) {
+    if (message.id !== void 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    if (message.isOff !== void 0) {
+      writer.uint32(16).bool(message.isOff);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFlushMark();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.id = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.isOff = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+var AdminDefinition = {
+  name: "Admin",
+  fullName: "kv.v1.Admin",
+  methods: {
+    /**
+     * To the active master, or to the node itself: remove a node, alive or dead, and replace its replicas. Replies once
+     * the drain has begun. A live data node or standby exits when it has left.
+     */
+    drain: {
+      name: "Drain",
+      requestType: DrainRequest,
+      requestStream: false,
+      responseType: DrainReply,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master: cancel the drain of a node, or let a drained node join again. Replies with the new ring. */
+    undoDrain: {
+      name: "UndoDrain",
+      requestType: MemberRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master: move slot 0 to this node. Replies with the new ring, before the slot has moved. */
+    switchPrimary: {
+      name: "SwitchPrimary",
+      requestType: MemberRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master of `kv server --peers`: give all slots to this node, and drain all others at once. */
+    keepOnly: {
+      name: "KeepOnly",
+      requestType: MemberRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master: balance the number of slots per data node. Replies with the ring that assigns them. */
+    rebalance: {
+      name: "Rebalance",
+      requestType: RebalanceRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To a data node or standby: the state of its replicas of these slots. */
+    copies: {
+      name: "Copies",
+      requestType: CopiesRequest,
+      requestStream: false,
+      responseType: CopiesReply,
+      responseStream: false,
+      options: {}
+    },
+    /**
+     * To the active master: give slots without a complete live replica to a node that may lack acknowledged writes, or
+     * salvage the readable part of a corrupt last replica. Replies with the new ring.
+     */
+    forceOwner: {
+      name: "ForceOwner",
+      requestType: ForceOwnerRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /**
+     * To a master that has halted because the coordinator's ring differs from the nodes': adopt the nodes' ring.
+     * To the active master: replace its cluster with that of a node that its status lists in `foreign`.
+     */
+    acceptRing: {
+      name: "AcceptRing",
+      requestType: AcceptRingRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To a node of `kv server --peers` whose ZooKeeper has no majority: go on without the machines that are missing. */
+    recover: {
+      name: "Recover",
+      requestType: RecoverRequest,
+      requestStream: false,
+      responseType: RecoveryPlan,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master: add a user, remove one, or change a user's rights. Replies with the new ring. */
+    changeUser: {
+      name: "ChangeUser",
+      requestType: ChangeUserRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To a node of `kv server --peers`: give the machines a new secret. Replies when none accepts the former one. */
+    rotateSecret: {
+      name: "RotateSecret",
+      requestType: RotateSecretRequest,
+      requestStream: false,
+      responseType: RotateSecretReply,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master, with TLS: end the transition to TLS. Replies with the ring in which the end has begun. */
+    requireTls: {
+      name: "RequireTls",
+      requestType: RequireTlsRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To any server: the settings with which it runs. */
+    settings: {
+      name: "Settings",
+      requestType: SettingsRequest,
+      requestStream: false,
+      responseType: ServerSettings,
+      responseStream: false,
+      options: {}
+    },
+    /**
+     * To the active master: give all later writes higher versions. Clients of a lost cluster may have seen versions above
+     * those in its backup, and these must not be issued again.
+     */
+    raiseVersions: {
+      name: "RaiseVersions",
+      requestType: RaiseVersionsRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master: store a mark in the archive, allow writes again after a final one, or take the archive over. */
+    archive: {
+      name: "Archive",
+      requestType: ArchiveRequest,
+      requestStream: false,
+      responseType: ArchiveReply,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master, from a front end that is about to flush: first take a cut, and then name it "before-flush". */
+    markFlush: {
+      name: "MarkFlush",
+      requestType: FlushMark,
+      requestStream: false,
+      responseType: FlushMark,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master: bound the cluster's data, or say what happens at that bound. */
+    setMaxmemory: {
+      name: "SetMaxmemory",
+      requestType: SetMaxmemoryRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master: choose the keyspace notifications of all front ends. */
+    setKeyspaceEvents: {
+      name: "SetKeyspaceEvents",
+      requestType: SetKeyspaceEventsRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master: begin or end following a Redis, or fence off the last writer. */
+    setFollowing: {
+      name: "SetFollowing",
+      requestType: SetFollowingRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master: take over the load of a new cluster, or end it. */
+    setLoader: {
+      name: "SetLoader",
+      requestType: SetLoaderRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master: seal the cluster for `kv export --final`, or unseal it. */
+    stepFinalExport: {
+      name: "StepFinalExport",
+      requestType: FinalExportRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master: replies with the ring, once the coordinator has confirmed that there is no later one. */
+    confirmRing: {
+      name: "ConfirmRing",
+      requestType: ConfirmRingRequest,
+      requestStream: false,
+      responseType: Ring,
       responseStream: false,
       options: {}
     }
@@ -11142,10 +11548,15 @@ var SizesReply = {
   }
 };
 function createBaseUsageRequest() {
-  return {};
+  return {
+    withRunningTimes: void 0
+  };
 }
 var UsageRequest = {
-  encode(_, writer = Writer.create()) {
+  encode(message, writer = Writer.create()) {
+    if (message.withRunningTimes !== void 0) {
+      writer.uint32(8).bool(message.withRunningTimes);
+    }
     return writer;
   },
   decode(input, length, into) {
@@ -11155,6 +11566,64 @@ var UsageRequest = {
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.withRunningTimes = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseRunningTime() {
+  return {
+    command: "",
+    runs: 0,
+    microseconds: 0
+  };
+}
+var RunningTime = {
+  encode(message, writer = Writer.create()) {
+    if (message.command !== "") {
+      writer.uint32(10).string(message.command);
+    }
+    if (message.runs !== 0) {
+      writer.uint32(16).uint64(message.runs);
+    }
+    if (message.microseconds !== 0) {
+      writer.uint32(24).uint64(message.microseconds);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRunningTime();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.command = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.runs = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.microseconds = reader.uint64();
+          continue;
       }
       reader.skip(tag);
     }
@@ -11172,6 +11641,7 @@ function createBaseUsageReply() {
     evictedKeys: 0,
     expiredKeys: 0,
     expiredFields: void 0,
+    runningTimes: [],
     ringVersion: 0
   };
 }
@@ -11206,6 +11676,9 @@ var UsageReply = {
     }
     if (message.expiredFields !== void 0) {
       writer.uint32(96).uint64(message.expiredFields);
+    }
+    for (const v of message.runningTimes) {
+      RunningTime.encode(v, writer.uint32(114).fork()).ldelim();
     }
     if (message.ringVersion !== 0) {
       writer.uint32(40).uint64(message.ringVersion);
@@ -11296,6 +11769,13 @@ var UsageReply = {
             break;
           }
           message.expiredFields = reader.uint64();
+          continue;
+        case 14:
+          if (tag !== 114) {
+            break;
+          }
+          reader.countElement();
+          message.runningTimes.push(RunningTime.decode(reader, reader.uint32()));
           continue;
         case 5:
           if (tag !== 40) {
@@ -13024,6 +13504,7 @@ function cannotHandle(from, cause) {
 }
 var NEVER_CONNECTED = "No connection established";
 var NOTHING_LISTENS = /Last error:.*\b(connect E[A-Z]+|ENOTFOUND|EAI_AGAIN)\b/;
+var LACKS_TLS = /wrong version number/;
 var TRY_DEFAULT = `try ${PORTS.node}`;
 var HTTP_PORT = `that is an HTTP port, such as the console's; ${TRY_DEFAULT}`;
 var USES_TLS = "it closes the connection because it uses TLS: set KV_TLS to your certificate directory";
@@ -13037,7 +13518,7 @@ var ABSENCES = [
     "unknown host"
   ],
   [
-    /wrong version number/,
+    LACKS_TLS,
     "the server does not use TLS: leave out --tls and KV_TLS",
     "tls"
   ],
@@ -13680,6 +14161,21 @@ async function usage(context) {
     ...slots.keys()
   ], deadlineMs);
   return parts.map(({ reply }) => reply);
+}
+async function runningTimes(context) {
+  const deadlineMs = deadlineOf(context);
+  const { level, slots } = await waitForRing(context);
+  if (level < LARGE_LEVEL) return [];
+  const request = () => ({
+    withRunningTimes: true
+  });
+  const { parts, failure } = await askOwners(context, databases.usage, request, [
+    ...slots.keys()
+  ], deadlineMs);
+  if (failure !== void 0) throw failure;
+  const replies = parts.map(({ reply }) => reply);
+  const isRepeated = (reply, index) => replies.slice(index + 1).some(({ slots: slots2 }) => slots2.some((slot) => reply.slots.includes(slot)));
+  return replies.flatMap((reply, index) => isRepeated(reply, index) ? [] : reply.runningTimes);
 }
 async function killScripts(context) {
   const deadlineMs = deadlineOf(context);
@@ -14993,7 +15489,7 @@ var RING_REQUEST = {
   knowsShards: true
 };
 function ringFromMessage(message) {
-  const { settings, forced, departed, lastMember, formerPrimary, users, passwords, loginHistory, versionsAbove, archiving, finalExport, loading, maxmemory, following, keyspaceEvents, databases: databases2, replicas: _, ...others } = message;
+  const { settings, forced, departed, lastMember, formerPrimary, users, passwords, loginHistory, versionsAbove, archiving, finalExport, loading, maxmemory, maxmemorySuspendedAtMs, following, keyspaceEvents, databases: databases2, tls: tls2, replicas: _, ...others } = message;
   if (settings === void 0) return refuse("settings are missing");
   checkSettings(settings);
   const nodes = message.nodes.map(({ ref, address, label, leaving, standIn, standsInFor, zone, unfit }, i) => {
@@ -15070,6 +15566,9 @@ function ringFromMessage(message) {
     ...maxmemory && {
       maxmemory
     },
+    ...maxmemorySuspendedAtMs !== void 0 && {
+      maxmemorySuspendedAtMs
+    },
     ...following && {
       following
     },
@@ -15078,6 +15577,9 @@ function ringFromMessage(message) {
     },
     ...databases2 !== void 0 && {
       databases: databases2
+    },
+    ...tls2 && {
+      tls: tls2
     }
   };
   checkRing(ring);
@@ -15460,6 +15962,7 @@ var RingSource = class {
   /** A suffix for error messages, which says that an address leads to another cluster. It is empty if none does. */
   otherCluster;
   #backoff;
+  #fetchErrors;
   #asking;
   #closed;
   #checks;
@@ -15477,6 +15980,7 @@ var RingSource = class {
     this.#lastError = void 0;
     this.otherCluster = "";
     this.#backoff = void 0;
+    this.#fetchErrors = /* @__PURE__ */ new Map();
     this.#asking = /* @__PURE__ */ new Map();
     this.#closed = false;
     this.#checks = void 0;
@@ -15581,7 +16085,12 @@ var RingSource = class {
     if (isBehind()) await this.ask(address);
     if (isBehind()) await this.ask(address);
   }
+  /** Why the latest {@link ask} has brought no ring from this server, or undefined if it has. */
+  failureAt(address) {
+    return this.#fetchErrors.get(address);
+  }
   async #fetch(address, timeoutMs) {
+    this.#fetchErrors.delete(address);
     try {
       this.#offer(await this.options.transport.call(address, routing.getRing, RING_REQUEST, timeoutMs), address);
     } catch (error) {
@@ -15589,6 +16098,7 @@ var RingSource = class {
         from: address,
         error: messageOf(error)
       });
+      if (error instanceof Error) this.#fetchErrors.set(address, error);
     } finally {
       this.#asking.delete(address);
     }
@@ -15969,11 +16479,17 @@ var Servers = class {
     const status = await this.#statusBy(await this.source.find(this.timeoutMs), answers);
     const versionOf = ({ reply }) => reply?.ringVersion ?? 0;
     const [newest] = status.servers.toSorted((a, b) => versionOf(b) - versionOf(a));
-    if (status.ring === void 0 || newest === void 0 || versionOf(newest) <= status.ring.version) {
-      return status;
-    }
-    await this.source.ask(newest.address);
-    return await this.#statusBy(this.source.current, answers);
+    if (newest === void 0 || versionOf(newest) <= (status.ring?.version ?? 0)) return status;
+    await this.source.ask(newest.address, status.ring === void 0 ? this.timeoutMs : void 0);
+    if (this.source.current !== void 0) return await this.#statusBy(this.source.current, answers);
+    const servers = status.servers.map((each) => ({
+      ...each,
+      ringError: this.source.failureAt(each.address)
+    }));
+    return {
+      ring: void 0,
+      servers
+    };
   }
   async #statusBy(ring, answers) {
     const members = ring === void 0 ? [] : membersWithSync(ring);
@@ -16081,6 +16597,12 @@ var Servers = class {
       throw servers[0]?.error ?? new KvError("unavailable", "no node answers. See kv status");
     }
     await this.#change(node.address, admin.rotateSecret, {}, Math.max(this.timeoutMs, ROTATION_TIMEOUT_MS));
+  }
+  async requireTls() {
+    return ringFromMessage(await this.#masters.request(admin.requireTls, {}, "repeatable"));
+  }
+  settings(address) {
+    return this.#call(address, admin.settings, {});
   }
   async #awaitRing(address, version) {
     const { clock, transport } = this.options;
@@ -17573,6 +18095,7 @@ var KvClient = class {
       search: (question, options2) => this.#scoped(options2, (context) => search(context, question)),
       cursor: (address, request, options2) => this.#scoped(options2, (context) => cursor(context, address, request)),
       usage: (options2) => this.#scoped(options2, usage),
+      runningTimes: (options2) => this.#scoped(options2, runningTimes),
       killScripts: (options2) => this.#scoped(options2, killScripts),
       pauseExpiry: (durationMs, options2) => this.#scoped(options2, (context) => pauseExpiry(context, durationMs)),
       describe: (db, key, options2 = {}) => this.#scoped(options2, (context) => describe(context, checkedDatabase(db), boundOf(key, "the key"), options2)),
@@ -17951,13 +18474,14 @@ function openClient(addresses, { clock = systemClock, log, certificates, token: 
     throw new KvError("invalid", "a token needs encryption: set KV_TLS to the directory with ca.crt, or unset KV_TOKEN");
   }
   const passwordToken = tokenOfPassword(password ?? passwordOfEnvironment()) || NO_PASSWORD;
-  const own = () => certificates === void 0 ? serverToken?.() ?? passwordToken : token;
-  const shown = loader === void 0 ? own : () => loaderToken(loader, own());
+  const shown = (own) => loader === void 0 ? own : () => loaderToken(loader, own());
+  const plainToken = shown(() => serverToken?.() ?? passwordToken);
   const transport = transportWith({
     clock,
     log,
     certificates,
-    token: shown
+    token: certificates === void 0 ? plainToken : shown(() => token),
+    plainToken
   });
   return createClient({
     ...others,
@@ -18776,6 +19300,7 @@ var CLOCK_SKEW_MS = 6e4;
 var Certificates = class {
   directory;
   world;
+  transition;
   #current;
   #isServer;
   #isSubjectPinned;
@@ -18784,10 +19309,15 @@ var Certificates = class {
   #warnedMs;
   #changed;
   #stop;
-  /** Reads and verifies the directory, and starts to poll it. Throws KvError `invalid` if its files cannot work. */
-  constructor(directory, world) {
+  /**
+   * Reads and verifies the directory, and starts to poll it. Throws KvError `invalid` if its files cannot work.
+   *
+   * @param transition with it, the listeners and transports that use these certificates also work without TLS
+   */
+  constructor(directory, world, transition) {
     this.directory = directory;
     this.world = world;
+    this.transition = transition;
     this.#isServer = false;
     this.#isSubjectPinned = false;
     this.#warnedMs = -Infinity;
@@ -18834,20 +19364,27 @@ var Certificates = class {
     return this.#changed.add(listener);
   }
   /**
-   * Returns a view with only the trusted CAs, for a client that must be known by its token alone. Closing the view
-   * leaves this object open.
+   * Returns a view with only the trusted CAs, for a client that must be known by its token alone. It has no transition,
+   * since a token must not travel without TLS. Closing the view leaves this object open.
    */
   withoutIdentity() {
+    return this.#view(() => ({
+      ca: this.pems.ca,
+      cert: "",
+      key: ""
+    }), void 0);
+  }
+  /** Returns a view with the identity and the transition. Closing the view leaves this object open. */
+  shared() {
+    return this.#view(() => this.pems, this.transition);
+  }
+  #view(pems, transition) {
     const cancels = [];
-    const ca = () => this.pems.ca;
     return {
       get pems() {
-        return {
-          ca: ca(),
-          cert: "",
-          key: ""
-        };
+        return pems();
       },
+      transition,
       onChange: (listener) => cancels[cancels.push(this.onChange(listener)) - 1],
       close: () => cancels.forEach((cancel) => cancel())
     };
@@ -19011,8 +19548,8 @@ function dateOf(wallMs) {
 function invalid2(message) {
   return new KvError("invalid", message);
 }
-function certificatesIn(tls2, world) {
-  return tls2 === void 0 || tls2 === "off" ? void 0 : new Certificates(tls2, world);
+function certificatesIn(tls2, world, transition) {
+  return tls2 === void 0 || tls2 === "off" ? void 0 : new Certificates(tls2, world, transition);
 }
 
 // core/rpc/channel.ts
@@ -19813,6 +20350,121 @@ function grpcTarget(address) {
   return family === 0 ? `dns:${address}` : `ipv${family}:${address}`;
 }
 
+// core/rpc/mixed_calls.ts
+function probeTls(to, certificates, clock) {
+  const { promise, resolve } = Promise.withResolvers();
+  const socket = connectTo(to, certificates).on("secureConnect", () => resolve(true)).on("error", (error) => resolve(LACKS_TLS.test(messageOf(error)) ? false : void 0)).on("close", () => resolve(void 0));
+  const cancel = clock.after(TLS_HANDSHAKE_TIMEOUT_MS, () => resolve(void 0));
+  return promise.finally(() => {
+    cancel();
+    socket.destroy();
+  });
+}
+var MixedCalls = class {
+  encrypted;
+  plain;
+  transition;
+  clock;
+  probe;
+  /** Whether a server has TLS. An entry goes when a failure shows that the server may have restarted otherwise. */
+  #hasTls;
+  #probes;
+  #unsubscribe;
+  constructor(encrypted, plain, transition, clock, probe) {
+    this.encrypted = encrypted;
+    this.plain = plain;
+    this.transition = transition;
+    this.clock = clock;
+    this.probe = probe;
+    this.#hasTls = /* @__PURE__ */ new Map();
+    this.#probes = /* @__PURE__ */ new Map();
+    this.#unsubscribe = transition.onChange(() => transition.hasEnded && plain.close());
+  }
+  async call(to, method, request, timeoutMs) {
+    const probing = this.#probing(to);
+    const leftMs = probing === void 0 ? timeoutMs : await this.#timeLeftAfter(probing, timeoutMs);
+    if (leftMs <= 0) throw connectionLost(to, TIMED_OUT);
+    const calls = this.#callsTo(to);
+    try {
+      return await calls.call(to, method, request, leftMs);
+    } catch (error) {
+      this.#failed(to, calls, error);
+      throw error;
+    }
+  }
+  stream(to, method, replies) {
+    const probing = this.#probing(to);
+    if (probing === void 0) return this.#open(to, method, replies);
+    const requests = new HeldRequests();
+    let stream;
+    let isCancelled = false;
+    const cancel = (error = new Error(`the stream to ${to} was cancelled`)) => {
+      if (stream !== void 0) return stream.cancel(error);
+      if (isCancelled) return;
+      isCancelled = true;
+      inMicrotask(() => replies.closed(error instanceof KvError ? error : new UnreachableError(error.message)));
+    };
+    void this.#timeLeftAfter(probing, OPEN_TIMEOUT_MS).then((leftMs) => {
+      if (isCancelled || leftMs <= 0) return cancel(connectionLost(to, TIMED_OUT));
+      const same2 = (bytes) => bytes;
+      stream = this.#open(to, {
+        ...method,
+        encodeRequest: same2,
+        decodeRequest: same2
+      }, replies);
+      requests.release(stream, () => replies.drained?.());
+    });
+    return {
+      send: (message) => !isCancelled && requests.send(encodeMessage(method.encodeRequest, message)),
+      end: () => requests.end(),
+      cancel
+    };
+  }
+  close() {
+    this.#unsubscribe();
+    this.encrypted.close();
+    this.plain.close();
+  }
+  #open(to, method, replies) {
+    const calls = this.#callsTo(to);
+    return calls.stream(to, method, {
+      message: (reply) => replies.message(reply),
+      drained: () => replies.drained?.(),
+      fellBack: () => replies.fellBack?.(),
+      closed: (error) => {
+        this.#failed(to, calls, error);
+        replies.closed(error);
+      }
+    });
+  }
+  /** Returns the probe that a call to this server must wait for, or undefined if it needs none. */
+  #probing(to) {
+    if (this.transition.hasEnded || this.#hasTls.has(to)) return void 0;
+    const probing = this.#probes.get(to) ?? this.probe(to).then((hasTls) => {
+      this.#probes.delete(to);
+      if (hasTls !== void 0) this.#hasTls.set(to, hasTls);
+    });
+    this.#probes.set(to, probing);
+    return probing;
+  }
+  /** Waits for the probe, at most for the timeout, and resolves with what is left of that. */
+  #timeLeftAfter(probing, timeoutMs) {
+    const deadlineMs = this.clock.monotonicMs() + timeoutMs;
+    const { promise, resolve } = Promise.withResolvers();
+    const cancel = this.clock.after(timeoutMs, () => resolve(0));
+    void probing.then(() => resolve(deadlineMs - this.clock.monotonicMs()));
+    return promise.finally(cancel);
+  }
+  #callsTo(to) {
+    return this.#hasTls.get(to) === false && !this.transition.hasEnded ? this.plain : this.encrypted;
+  }
+  #failed(to, calls, error) {
+    if (error instanceof UnreachableError && (calls === this.plain || error.isTlsMismatch)) {
+      this.#hasTls.delete(to);
+    }
+  }
+};
+
 // core/rpc/client.ts
 var FORWARDED_PATHS = new Set([
   kv.get,
@@ -19821,7 +20473,7 @@ var FORWARDED_PATHS = new Set([
   kv.add
 ].map(({ path }) => path));
 function clientTransport(options) {
-  const client = new RpcClient(options);
+  const client = callerOf(options);
   return {
     call: (to, method, request, timeoutMs) => client.call(to, method, request, timeoutMs),
     stream: (to, method, replies) => client.stream(to, method, replies),
@@ -19831,6 +20483,17 @@ function clientTransport(options) {
       options.certificates?.close();
     }
   };
+}
+function callerOf(options) {
+  const { certificates, token, plainToken = token } = options;
+  const own = new RpcClient(options);
+  if (certificates?.transition === void 0 || certificates.transition.hasEnded) return own;
+  const plain = new RpcClient({
+    ...options,
+    certificates: void 0,
+    token: plainToken
+  });
+  return new MixedCalls(own, plain, certificates.transition, options.clock, (to) => probeTls(to, certificates, options.clock));
 }
 var RpcClient = class {
   options;
@@ -19963,12 +20626,12 @@ var ClientStream = class {
 
 // core/client/connect.ts
 function connect(addresses, options = {}) {
-  const { tls: tls2 = environment("KV_TLS"), logLevel = "warn", ...others } = options;
+  const { tls: tls2 = environment("KV_TLS"), logLevel = "warn", transition, ...others } = options;
   const log = stderrLog(logLevel, "kv");
   const certificates = certificatesIn(tls2, {
     clock: systemClock,
     log
-  });
+  }, transition);
   return openClient(addresses, {
     ...others,
     log,
