@@ -2,7 +2,7 @@
 
 import type { MachineFacts, ServerRow } from "./api.ts";
 import { type ClusterView, redisAddressBeside } from "../health/cluster_view.ts";
-import { isLoginProblem } from "../health/servers.ts";
+import { isLoginProblem } from "../platform/errors.ts";
 import { isVoting, voterLists } from "../health/voters.ts";
 import { ownsReadOnlySlot } from "../health/writes.ts";
 import type { ServerStatus } from "../client/api.ts";

@@ -6,14 +6,8 @@ import { ONLY_WITH_MASTER, remediesFor } from "./remedies.ts";
 import { machineProblems } from "./voters.ts";
 import { type ClusterView, startedAs } from "./cluster_view.ts";
 import type { ServerStatus } from "../client/api.ts";
-import { KvError, UnreachableError } from "../platform/errors.ts";
+import { isLoginProblem, KvError, UnreachableError } from "../platform/errors.ts";
 import { membersOf, standInOf } from "../ring/ring.ts";
-
-/** Whether the error means that the server has refused the password, or that the two sides disagree about TLS. */
-export function isLoginProblem(error: ServerStatus["error"]): boolean {
-  if (error instanceof UnreachableError) return error.isTlsMismatch;
-  return error?.code === "forbidden";
-}
 
 /** Why no server has returned the ring. */
 export function whyNoRing(servers: readonly ServerStatus[]): Cause {

@@ -10,9 +10,10 @@ import type { Greeting } from "../../proto/gen/kv/v1/peers.ts";
 
 /**
  * How long a server may be without a leader before the short limits have failed. A restart takes longer than an
- * ordinary election, so the first wait applies only if a voter that is known to be slow explains the failure.
+ * ordinary election, so the first wait applies only if a voter that is known to be slow explains the failure. Even that
+ * wait must outlast the election after a hang, in which a round takes 1.2 s, and the second may have to reconnect.
  */
-const HASTE_MS = { besideSlowVoter: 2000, unexplained: 8000 };
+const HASTE_MS = { besideSlowVoter: 3000, unexplained: 8000 };
 /** A server that has served for this long has a lasting leader. Beside a slow voter, a leader lasts until its first write. */
 const LASTING_MS = 5000;
 /** For this long after the loss of a voter, a failover may need ZooKeeper. */
@@ -44,6 +45,8 @@ export class Patience {
   #servedMs = 0;
   /** For how long the server has lacked a leader that it could have had, since it last had a lasting one. */
   #failingMs = 0;
+  /** Whether it had a leader in the previous round. It may then have had one until just before this round. */
+  #servedLastRound = false;
   /** The patient machines that followed when this one last served. Their patience is no sign of a present failure. */
   #following: readonly Address[] = [];
   #wellMs = 0;
@@ -69,6 +72,7 @@ export class Patience {
     if (this.#isPatient) this.#considerReturn(round);
     else if (this.#shouldAdmitReserve(round) || this.#hasHasteFailed(round)) this.#becomePatient();
     if (survey.own.serves) this.#noteServing(survey);
+    this.#servedLastRound = survey.own.serves;
   }
 
   #noteServing(survey: Survey): void {
@@ -96,7 +100,7 @@ export class Patience {
     // The time that Java takes to start says nothing about the limits.
     const couldServe = isListening(survey.own) && isMajority(able.filter(isListening).length, voters);
     if (!couldServe) return false;
-    this.#failingMs += stepMs;
+    if (!this.#servedLastRound) this.#failingMs += stepMs;
     if (isServed(survey) && !isExplained) return false;
     // At a start, the saved ring may mark a machine that is well by now, and Java's first election is slow.
     const allowedMs = isExplained && this.#hasServed ? HASTE_MS.besideSlowVoter : HASTE_MS.unexplained;

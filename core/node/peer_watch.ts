@@ -5,7 +5,7 @@
  */
 
 import { PacketWatch } from "./packet_watch.ts";
-import { isSilence } from "../platform/errors.ts";
+import { isLoginProblem, isSilence } from "../platform/errors.ts";
 import { AdaptiveTimeout, type OwnTime, timeoutAfter } from "../platform/own_time.ts";
 import type { Cancel, Services, World } from "../platform/ports.ts";
 import { RecentDurations } from "../platform/recent_durations.ts";
@@ -341,6 +341,7 @@ export class PeerWatch {
       return sameRef(node, ref);
     } catch (error) {
       if (isSilence(error)) silences.unanswered(ref.id, askedMs);
+      else if (isLoginProblem(error)) silences.mayHaveHeard(ref.id);
       else silences.answeredFor(ref.id);
       return false;
     }
@@ -385,9 +386,9 @@ export class PeerWatch {
       await transport.call(witness.address, cluster.probe, request, timeoutMs).catch(() => undefined);
     peer.isProbed = false;
     this.#noteLeases(this.#followers());
+    if (reply?.isReached) this.parts.silences.heard(peer.member.ref.id);
     if (peer.silentSinceMs !== silentSinceMs) return;
     const tookMs = clock.monotonicMs() - sentMs;
-    if (reply?.isReached) this.parts.silences.answeredFor(peer.member.ref.id);
     if (witness !== undefined && reply?.isReached) this.#confirm(peer, witness, startMs, tookMs);
     else peer.hadOutage = true;
   }

@@ -108,6 +108,12 @@ export function isSilence(error: unknown): boolean {
   return error instanceof UnreachableError && !error.isTlsMismatch && !error.isWrongPort;
 }
 
+/** Whether the error means that the server has refused the password, or that the two sides disagree about TLS. */
+export function isLoginProblem(error: unknown): boolean {
+  if (error instanceof UnreachableError) return error.isTlsMismatch;
+  return error instanceof KvError && error.code === "forbidden";
+}
+
 /** The text of anything that was thrown. */
 export function messageOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);

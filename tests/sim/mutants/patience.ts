@@ -27,6 +27,13 @@ const LIMITS: readonly Mutant[] = [
     "survey.others",
     "nobody becomes patient",
   ]),
+  ...foundBy("membership/patience", "a hung leader beside a mild straggler", [
+    "time with a leader counts against the short limits",
+    "membership/patience.ts",
+    "if (!this.#servedLastRound) this.#failingMs += stepMs;",
+    "this.#failingMs += stepMs;",
+    "an ordinary hang restarts the other ZooKeepers, and the pause grows",
+  ]),
   ...foundBy("membership/patience", "Java takes to start", [
     "a slow start of Java counts against the short limits",
     "membership/patience.ts",
@@ -75,9 +82,30 @@ const WAITS: readonly Mutant[] = [
   ...foundBy("membership/waits", "restarts the wait", [
     "an answer does not restart the wait for replicas",
     "platform/silences.ts",
-    "Math.max(startMs, this.#contacts.get(nodeId)?.heardMs ?? startMs)",
+    "Math.max(startMs, this.#contacts.get(nodeId)?.aliveMs ?? startMs)",
     "startMs",
     "an unclean election comes soon after the complete replica has answered",
+  ]),
+  ...foundBy("node/missing_peer", "a third node reaches it", [
+    "a third node's word does not restart the wait for replicas",
+    "node/peer_watch.ts",
+    "if (reply?.isReached) this.parts.silences.heard(",
+    "if (reply?.isReached) this.parts.silences.answeredFor(",
+    "an unclean election comes although the complete replica runs",
+  ]),
+  ...foundBy("node/missing_peer", "refuses TLS or the login", [
+    "a refusal does not restart the wait for replicas",
+    "node/peer_watch.ts",
+    "silences.mayHaveHeard(ref.id)",
+    "silences.answeredFor(ref.id)",
+    "an unclean election comes although the complete replica runs",
+  ]),
+  ...foundBy("membership/waits", "reaches nobody", [
+    "a node's own isolation counts as silence of the others",
+    "platform/silences.ts",
+    "if (nowMs - this.#reachedMs > ISOLATED_MS) this.#skipIsolation(nowMs);",
+    "",
+    "an unclean election comes as soon as the network is back",
   ]),
   ...foundBy("membership/waits", "and asks nobody", [
     "a pause counts as silence of the others",

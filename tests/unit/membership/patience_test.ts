@@ -1,13 +1,24 @@
 /** ZooKeeper's short and long time limits, on simulated machines. */
 
 import { assert, assertEquals } from "@std/assert";
+import { isStraggler, membersOf } from "../../../core/ring/ring.ts";
 import { Fleet, type Host } from "../../sim/peers/fleet.ts";
 import { Operator } from "../../sim/peers/operator.ts";
+import { nodeAddress } from "../../sim/peers/server.ts";
 import { assertWhole, delayTo, primaryFirst, start } from "./helpers.ts";
 
 const zooKeeperOf = ({ machine }: Host) => machine.program!.zooKeeper;
 const isPatient = (host: Host) => zooKeeperOf(host).server?.setup.isPatient === true;
 const startsOf = (hosts: readonly Host[]) => hosts.map((host) => zooKeeperOf(host).starts);
+
+function leads(host: Host): boolean {
+  const { server } = zooKeeperOf(host);
+  return server !== undefined && server.quorum?.leader === server;
+}
+
+function stragglersAt({ machine }: Host): string[] {
+  return membersOf(machine.program!.node.ring!).filter(isStraggler).map(({ address }) => address);
+}
 
 const SLOWNESS: Record<string, (fleet: Fleet, host: Host) => void> = {
   "a late link": (fleet, host) => delayTo(fleet, host, 700),
@@ -71,6 +82,7 @@ Deno.test("patience: no ordinary fault lengthens the limits, or restarts a ZooKe
   const hosts = await fleet.found();
   // This straggler meets the short limits.
   hosts[2].machine.disk!.delaySyncs(60);
+  await writeFor(fleet, 12_000);
   const messages: string[] = [];
   fleet.onLine = (_, text) => void (text.includes("limits") && messages.push(text));
   const faults: ((host: Host) => void)[] = [
@@ -80,16 +92,41 @@ Deno.test("patience: no ordinary fault lengthens the limits, or restarts a ZooKe
   ];
   for (const fault of faults) {
     for (const host of hosts.slice(0, 2)) {
+      assertEquals(stragglersAt(host), [nodeAddress(hosts[2].address)]);
       fault(host);
       await fleet.pass(15_000);
       fleet.around.network.healAll();
       host.machine.resume();
       start(host);
-      await fleet.pass(15_000);
+      await writeFor(fleet, 15_000);
     }
   }
   assertEquals(messages, []);
 });
+
+for (const hasForgotten of [false, true]) {
+  const when = hasForgotten
+    ? "after a firewall has forgotten the idle connections"
+    : "at any moment of a round";
+  Deno.test(`patience: a hung leader beside a mild straggler restarts nobody, ${when}`, async () => {
+    const fleet = new Fleet(5);
+    const [, , slow] = await primaryFirst(fleet, await fleet.found());
+    slow.machine.disk!.delaySyncs(60);
+    for (const phaseMs of [0, 250, 500, 750]) {
+      await writeFor(fleet, 12_000);
+      await fleet.pass(500 + phaseMs);
+      const leader = fleet.hosts.find(leads)!;
+      const others = fleet.hosts.filter((host) => host !== leader);
+      assertEquals(stragglersAt(leader), [nodeAddress(slow.address)]);
+      const before = startsOf(others);
+      if (hasForgotten) fleet.elections.forgetIdleConnections();
+      leader.machine.pause();
+      await fleet.pass(6000);
+      assertEquals(startsOf(others), before);
+      leader.machine.resume();
+    }
+  });
+}
 
 Deno.test("patience: the time that Java takes to start does not count against the short limits", async () => {
   const fleet = new Fleet(6);

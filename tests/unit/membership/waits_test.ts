@@ -58,6 +58,14 @@ Deno.test("waits: an answer of the missing machine restarts the wait", async () 
   assertBetween(await untilWrite(fleet, two), 29_000, 35_000);
 });
 
+Deno.test("waits: the time in which a machine reaches nobody does not count", async () => {
+  const { fleet, two } = await withoutPrimary();
+  for (const host of two) fleet.isolate(host);
+  await fleet.pass(32_000);
+  fleet.around.network.healAll();
+  assertBetween(await untilWrite(fleet, two), 30_000, 42_000);
+});
+
 Deno.test("waits: the time in which a machine is paused, and asks nobody, does not count", async () => {
   const { fleet, heir, two } = await withoutPrimary();
   await fleet.pass(5000);
@@ -99,15 +107,33 @@ Deno.test("silences: only time between calls without any answer counts towards a
   const fail = (askedMs: number, failedMs: number) => {
     nowMs = failedMs;
     silences.unanswered("a", askedMs);
+    silences.heard("b");
   };
+  silences.heard("b");
   fail(100, 110);
   fail(900, 1000);
-  nowMs = 5000;
+  nowMs = 2000;
+  silences.heard("b");
   assertEquals([silences.silentMs("a"), silences.silentMs("b")], [900, 0]);
   assertEquals([silences.begin(900).isOverFor("a"), silences.begin(901).isOverFor("a")], [true, false]);
   silences.answeredFor("a");
   assert(!silences.begin(900).isOverFor("a"));
   // This call was under way when the answer came.
-  fail(4500, 5500);
+  fail(1500, 2500);
   assertEquals(silences.silentMs("a"), 500);
+});
+
+Deno.test("silences: an isolation interrupts a silence, which goes on afterwards", () => {
+  let nowMs = 0;
+  const silences = new Silences({ nowMs: () => nowMs });
+  const ask = (seconds: number, isIsolated: boolean) => {
+    for (let i = 0; i < seconds; i++) {
+      nowMs += 1000;
+      silences.unanswered("a", nowMs - 1000);
+      if (!isIsolated) silences.heard("b");
+    }
+    return silences.silentMs("a");
+  };
+  silences.heard("b");
+  assertEquals([ask(5, false), ask(60, true), ask(1, false), ask(3, false)], [5000, 5000, 5000, 8000]);
 });
