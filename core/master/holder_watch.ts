@@ -14,6 +14,8 @@ const PING_PERIOD_MS = 250;
 const SILENCE_MS = 400;
 /** The time that is added to the timer for the active master's silence, because a timer may fire a little early. */
 const TIMER_SLACK_MS = 5;
+/** The active master may be silent for this many times as long as its last reply took, however long that is. */
+const ROUND_TRIPS = 3;
 /** The timeout of a ping to the active master. It is long, because a late reply still shows how busy that master is. */
 const LATE_REPLY_MS = 5000;
 
@@ -30,6 +32,8 @@ interface HolderWatchOptions extends NodeWatchOptions {
 interface Watched {
   readonly holder: LockHolder;
   hasReplied: boolean;
+  /** How long the last ping that got a reply took. */
+  roundTripMs: number;
   isAsking: boolean;
   /** When the first ping since the holder's last reply was sent. */
   silentSinceMs: number | undefined;
@@ -99,7 +103,7 @@ export class HolderWatch {
     this.#stopTicking?.();
     this.#stopTicking = undefined;
     this.#watched = holder &&
-      { holder, hasReplied: false, isAsking: false, silentSinceMs: undefined, isGone: false };
+      { holder, hasReplied: false, roundTripMs: 0, isAsking: false, silentSinceMs: undefined, isGone: false };
     this.#review();
     if (holder === undefined) return;
     this.#stopTicking = this.options.clock.every(PING_PERIOD_MS, () => this.#tick());
@@ -113,13 +117,15 @@ export class HolderWatch {
 
   async #ping(watched: Watched): Promise<void> {
     const { clock, transport, time } = this.options;
-    const sinceMs = watched.silentSinceMs ??= time.nowMs();
+    const askedMs = time.nowMs();
+    const sinceMs = watched.silentSinceMs ??= askedMs;
     const cancelLook = clock.after(SILENCE_MS + TIMER_SLACK_MS, () => this.#review());
     watched.isAsking = true;
     try {
       await transport.call(watched.holder.data, routing.ping, {}, LATE_REPLY_MS);
       this.#patienceWith(watched.holder).answered(time.nowMs() - sinceMs, time.nowMs());
       watched.hasReplied = true;
+      watched.roundTripMs = time.nowMs() - askedMs;
       watched.silentSinceMs = undefined;
       watched.isGone = false;
     } catch (error) {
@@ -140,7 +146,8 @@ export class HolderWatch {
     const watched = this.#watched;
     if (!watched?.hasReplied || watched.silentSinceMs === undefined) return false;
     const nowMs = this.options.time.nowMs();
-    const allowedMs = this.#patienceWith(watched.holder).ms(SILENCE_MS, nowMs);
+    const patienceMs = this.#patienceWith(watched.holder).ms(SILENCE_MS, nowMs);
+    const allowedMs = Math.max(patienceMs, ROUND_TRIPS * watched.roundTripMs);
     return watched.isGone || nowMs - watched.silentSinceMs >= allowedMs;
   }
 

@@ -333,7 +333,7 @@ export class DataNode {
     const engine = await Engine.open({ ...world, directory, clusterId: undefined, settings, limits });
     const self = { id: engine.nodeId, incarnation: engine.incarnation };
     const knowsMaster = (address: Address) => this.#membership?.knowsMaster(address) ?? false;
-    const master = this.#master = new MasterCalls(world.transport, this.#rings, self, knowsMaster);
+    const master = this.#master = new MasterCalls(world, this.#rings, self, knowsMaster);
     this.#opened = new NodeSlots(engine, self, master, config, world, () => this.#checkReady());
     this.#checkGoesOn();
     engine.onFailure((error) => this.#fail(error));

@@ -13,8 +13,8 @@ import type { RingKeeper } from "../cluster/rings.ts";
 import { type ServerOptions, SessionLoop, type SessionUser } from "../cluster/session.ts";
 import type { Session, SessionState } from "../coordination/coordinator.ts";
 import { LockRequest } from "../coordination/lock.ts";
-import { KvError, messageOf, UnreachableError } from "../platform/errors.ts";
-import type { Address, Transport } from "../platform/ports.ts";
+import { isAbsence, KvError, messageOf, UnreachableError } from "../platform/errors.ts";
+import type { Address, World } from "../platform/ports.ts";
 import { SETTINGS } from "../platform/settings.ts";
 import { LOW_DATABASES } from "../platform/spaces.ts";
 import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
@@ -25,7 +25,7 @@ import { takesOnlyStandbys } from "../ring/placement.ts";
 import { LEVEL, type NodeRef, type Ring, sameRef } from "../ring/ring.ts";
 import { admin } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
-import type { Proposal, RefusedProposal } from "../../proto/gen/kv/v1/cluster.ts";
+import type { Proposal, ProposeReply, RefusedProposal } from "../../proto/gen/kv/v1/cluster.ts";
 import type { Ring as RingMessage } from "../../proto/gen/kv/v1/ring.ts";
 
 /** How often a node polls its registration and the ring. The coordinator's watches are only hints. */
@@ -42,6 +42,9 @@ const LOOKS_PER_LINE = 10;
 const MASTER_WAIT_MS = 5000;
 /** The longest that a leaving node waits for its registration to be removed. That ends with the session in any case. */
 const WITHDRAW_WAIT_MS = 1000;
+
+/** The timeout of a proposal is this multiple of the time that the master's last reply took, within these limits. */
+const PROPOSAL_TIMEOUT = { times: 4, minMs: RPC_TIMEOUT_MS, maxMs: 10_000 };
 
 export const UNLISTED = "the ring lists an earlier process on this directory, and not yet this one";
 
@@ -294,8 +297,13 @@ export function holdings({ nodes, standbys, slots }: Ring, self: NodeRef): Holdi
 
 /** The calls of a node to the active master, which is the one that wrote the newest ring known. */
 export class MasterCalls {
+  /** The master that has last replied to proposals, and how long that took. */
+  #lastReply: { readonly master: Address; readonly tookMs: number } | undefined;
+  /** The masters whose delay is being measured. */
+  readonly #measured = new Set<Address>();
+
   constructor(
-    private readonly transport: Transport,
+    private readonly world: Pick<World, "clock" | "transport">,
     private readonly rings: RingKeeper,
     private readonly self: NodeRef,
     /** Says whether this node's coordinator lists a master at the address. */
@@ -319,7 +327,6 @@ export class MasterCalls {
    * that one.
    */
   async propose(proposals: Proposal[]): Promise<readonly RefusedProposal[]> {
-    const request = { owner: this.self, proposals };
     const master = this.#master;
     const replaced = Promise.withResolvers<never>();
     const stopWatching = this.rings.onRing(({ writer }) => {
@@ -327,27 +334,52 @@ export class MasterCalls {
         replaced.reject(new KvError("unavailable", `${writer} is the active master now`));
       }
     });
-    const call = this.transport.call(master, cluster.propose, request, RPC_TIMEOUT_MS);
+    const call = this.#send(master, proposals, this.#timeoutMsFor(master));
+    call.catch((error) => {
+      if (error instanceof UnreachableError && !isAbsence(error)) void this.#measure(master);
+    });
     const reply = await Promise.race([call, replaced.promise]).finally(stopWatching);
     if (reply.ring !== undefined) this.offer(reply.ring);
     return reply.refused;
   }
 
+  async #send(master: Address, proposals: Proposal[], timeoutMs: number): Promise<ProposeReply> {
+    const { clock, transport } = this.world;
+    const sentMs = clock.monotonicMs();
+    const reply = await transport.call(master, cluster.propose, { owner: this.self, proposals }, timeoutMs);
+    this.#lastReply = { master, tookMs: clock.monotonicMs() - sentMs };
+    return reply;
+  }
+
+  #timeoutMsFor(master: Address): number {
+    const { times, minMs, maxMs } = PROPOSAL_TIMEOUT;
+    const tookMs = this.#lastReply?.master === master ? this.#lastReply.tookMs : 0;
+    return Math.min(Math.max(minMs, times * tookMs), maxMs);
+  }
+
+  /** Finds out by an empty request whether a silent master is only late. No proposal waits for that. */
+  async #measure(master: Address): Promise<void> {
+    if (this.#measured.has(master)) return;
+    this.#measured.add(master);
+    await this.#send(master, [], PROPOSAL_TIMEOUT.maxMs).catch(() => {});
+    this.#measured.delete(master);
+  }
+
   /** Reports a silent node. It is only a hint, and never throws. */
   suspect(suspect: NodeRef): void {
-    this.transport.call(this.#master, cluster.suspect, { suspect }, RPC_TIMEOUT_MS).catch(() => {});
+    this.world.transport.call(this.#master, cluster.suspect, { suspect }, RPC_TIMEOUT_MS).catch(() => {});
   }
 
   /** Asks to replace this node everywhere. Rejects with `refused` and the reason when the master will not. */
   async leave(): Promise<void> {
     const request = { node: this.self };
-    this.offer(await this.transport.call(this.#master, cluster.leave, request, RPC_TIMEOUT_MS));
+    this.offer(await this.world.transport.call(this.#master, cluster.leave, request, RPC_TIMEOUT_MS));
   }
 
   /** Passes on an operator's request to drain this node. Rejects with `unavailable` if the master does not reply. */
   async drain(): Promise<void> {
     try {
-      await this.transport.call(this.#master, admin.drain, { node: this.self }, RPC_TIMEOUT_MS);
+      await this.world.transport.call(this.#master, admin.drain, { node: this.self }, RPC_TIMEOUT_MS);
     } catch (error) {
       if (!(error instanceof UnreachableError)) throw error;
       throw new KvError("unavailable", `the active master does not answer: ${error.message}`);

@@ -83,15 +83,16 @@ function delayAsFollowerMs(own: Inspection, evidence: Evidence): number {
 
 /**
  * Whether no node finds this one clearly slower to reach than its other peers. Pings count too, because the owner that
- * had to wait for it may have stepped aside itself.
+ * had to wait for it may have stepped aside itself. A long delay with no other to compare it to is no recovery.
  */
 function hasRecovered({ ref }: Inspection, evidence: Evidence): boolean {
   return evidence.known.values().every((other) => {
     const links = linksOf(other);
     const delaysMs = links.filter(({ to }) => sameRef(to, ref)).map((link) => delayOf(link, evidence));
     const delayMs = Math.max(0, ...delaysMs);
-    return delayMs < RECOVERED_MS ||
-      links.every((link) => sameRef(link.to, ref) || delayOf(link, evidence) * RECOVERED_TIMES > delayMs);
+    if (delayMs < RECOVERED_MS) return true;
+    const others = links.filter(({ to }) => !sameRef(to, ref));
+    return others.length > 0 && others.every((link) => delayOf(link, evidence) * RECOVERED_TIMES > delayMs);
   });
 }
 

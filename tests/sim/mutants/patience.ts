@@ -33,6 +33,12 @@ const LIMITS: readonly Mutant[] = [
     "if (!this.#servedLastRound) this.#failingMs += stepMs;",
     "this.#failingMs += stepMs;",
     "an ordinary hang restarts the other ZooKeepers, and the pause grows",
+  ], [
+    "the short limits fail before the election after a hang has ended",
+    "membership/patience.ts",
+    "besideSlowVoter: 3000",
+    "besideSlowVoter: 2000",
+    "an election that must reconnect restarts the other ZooKeepers",
   ]),
   ...foundBy("membership/patience", "Java takes to start", [
     "a slow start of Java counts against the short limits",
@@ -61,6 +67,30 @@ const LIMITS: readonly Mutant[] = [
     "isLeftOut && !dependsOnSlowVoter(round)",
     "isLeftOut",
     "it cannot vote when the next machine fails",
+  ]),
+];
+
+const LATE_MACHINES: readonly Mutant[] = [
+  ...foundBy("master/very_late", "the timeout of proposals grows", [
+    "the timeout of proposals ignores the master's delay",
+    "node/membership.ts",
+    "Math.max(minMs, times * tookMs)",
+    "minMs",
+    "the owner takes a late master for silent, and never learns of a refusal",
+  ]),
+  ...foundBy("master/very_late", "when two machines are left", [
+    "a straggler recovers when no other link is left to compare",
+    "master/stragglers/network.ts",
+    "others.length > 0 && ",
+    "",
+    "the master makes way for the one on the slow machine",
+  ]),
+  ...foundBy("master/deposing", "round trips all take seconds", [
+    "a master may be silent for less than its round trip",
+    "master/holder_watch.ts",
+    "Math.max(patienceMs, ROUND_TRIPS * watched.roundTripMs)",
+    "patienceMs",
+    "the master on a slow machine deposes the sound one",
   ]),
 ];
 
@@ -156,6 +186,7 @@ const STOPS: readonly Mutant[] = [
 
 export const PATIENCE_MUTANTS: readonly Mutant[] = [
   ...LIMITS,
+  ...LATE_MACHINES,
   ...WAITS,
   ...STOPS,
   ...foundBy("health/no_ring", "no reason to upgrade", [

@@ -126,10 +126,21 @@ Deno.test("deposing: neither a master that has been replying slowly, nor a pause
   assertEquals(depositions(world), 0);
 });
 
+Deno.test("deposing: a master whose round trips all take seconds stays", async () => {
+  const world = new MasterWorld(8);
+  const first = world.addMaster();
+  world.addNode("a", "data");
+  await world.until("a is listed", () => world.ring?.nodes.length === 1);
+  world.network.slow(first.name, world.addMaster().name, 2400);
+  world.nodes.get("a")!.kill("process");
+  await world.runMs(20_000);
+  assertEquals(depositions(world), 0);
+});
+
 Deno.test("deposing: a node stops waiting for the reply of a master that has been replaced", async () => {
   const world = await threeMasters(6);
   const s = world.program("s");
-  const calls = new MasterCalls(s.world.transport, s.rings, s.ref, () => true);
+  const calls = new MasterCalls(s.world, s.rings, s.ref, () => true);
   pauseMachine(world);
   await world.runMs(700);
   const error = await assertRejects(() => world.wait(calls.propose([])), KvError);

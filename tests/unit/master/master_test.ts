@@ -15,6 +15,7 @@ import { SimClock } from "../../sim/world/clock.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { SimProcess } from "../../sim/world/scheduler.ts";
 import { ringOf, World } from "../client/world.ts";
+import { TestClock } from "../fixtures/clock.ts";
 import { MasterWorld, PATHS } from "./world.ts";
 
 const ALL = Array.from({ length: 13 }, (_, slot) => slot);
@@ -367,7 +368,8 @@ Deno.test("node: accepts no ring from the master of a cloned cluster, not even i
     services.unary(cluster.leave, () => ringToMessage({ ...RING, writer: "copy:1", version: 9 }));
   });
   for (const knows of [false, true]) {
-    await world.run(new MasterCalls(world.transport(node!), rings, NODES[0]!.ref, () => knows).leave());
+    const ports = { clock: new TestClock(), transport: world.transport(node!) };
+    await world.run(new MasterCalls(ports, rings, NODES[0]!.ref, () => knows).leave());
     assertEquals(rings.version, knows ? 9 : 1);
   }
 });

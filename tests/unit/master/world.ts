@@ -88,7 +88,7 @@ export class FakeNode implements Program {
       services.unary(routing.getRing, () => ringToMessage(this.rings.ring!));
     });
     const { world, coordinator, address, role, rings, ref: self, zone } = this;
-    const master = new MasterCalls(transport, rings, self, () => true);
+    const master = new MasterCalls(world, rings, self, () => true);
     this.membership = new Membership({
       ...{ world, coordinator, config: { ...CONFIG, zone }, address, self, role, rings, master },
       failed: (error) => Promise.reject(error),

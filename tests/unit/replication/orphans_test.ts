@@ -179,7 +179,7 @@ async function two() {
     const rings = new RingKeeper();
     const log: Log = (_level, message, fields) => void world.logged.push(`${message} ${fields?.slots}`);
     const ports = { clock, random, disk, transport: world.transport(process), log };
-    const master = new MasterCalls(ports.transport, rings, ref, () => true);
+    const master = new MasterCalls(ports, rings, ref, () => true);
     const copies = new NodeSlots(
       engine,
       ref,

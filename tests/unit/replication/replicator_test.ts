@@ -50,7 +50,7 @@ async function node(
   const rings = new RingKeeper();
   const log: Log = (level, message) => void world.logged.push(`${level} ${message}`);
   const ports = { clock, random, disk, transport: world.transport(process), log };
-  const master = new MasterCalls(ports.transport, rings, ref, () => true);
+  const master = new MasterCalls(ports, rings, ref, () => true);
   const config = { ...defaultConfig(), msn: MSN, ...changed };
   const copies = new NodeSlots(engine, ref, master, config, ports, () => {});
   rings.onRing((ring) => copies.ownership.adopt(ring));
