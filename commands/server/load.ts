@@ -71,7 +71,9 @@ export async function loadFile(
     Deno.openSync(path).close();
     throw new KvError("invalid", "it has no header of Redis. It is damaged at its start, or compressed");
   }
-  await (load === undefined ? loadSource(options, client, rdb, AS_THEY_ARE) : loadDump(options, load, rdb));
+  if (load === undefined) return await loadSource(options, client, rdb, AS_THEY_ARE);
+  // A dump may have the name of the log. Its load stops writing at the first unfit key, so it must not skip that.
+  await loadDump({ ...options, skips: false }, load, rdb);
 }
 
 /** Loads a dump into an empty cluster. If the dump turns out to be damaged or unfit, its keys are deleted again. */

@@ -101,3 +101,17 @@ Deno.test("first load: nothing stays of a dump that is damaged or unfit", needs(
   assertEquals(await server.ask("DBSIZE", "EXISTS key:1 good:1", "FUNCTION LIST"), ":20000 :1 *0");
   assertMatch(await server.ask("CONFIG GET maxmemory"), / [1-9]\d{6,}$/);
 });
+
+Deno.test(
+  "first load: an unfit key is not skipped in a dump that stands for the log",
+  needs("redis-7.0"),
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const { dumpAfter } = await startRedis(stack);
+    const dump = await dumpAfter(["SET", "k".repeat(101), "1"], ["SELECT", "1"], ["SET", "later", "1"]);
+    const flags = ["--key-bytes-max", "100", "--appendonly", "yes", "--appendfilename", "dump.rdb"];
+    const { server } = await startKv(stack, dump, flags);
+    assertEquals(await server.process.ended(), 6);
+    assertMatch(server.process.err, /cannot store 1 of 2 keys/);
+  },
+);
