@@ -9,6 +9,7 @@ import type { KeyList } from "./key_list.ts";
 import { Admission } from "./load.ts";
 import { BulkPut } from "./put.ts";
 import type { SourceKey } from "./source.ts";
+import { CATALOG_KEY } from "../keyspace/redis/scripting/libraries.ts";
 import {
   buildCollection,
   type BuildLimits,
@@ -79,8 +80,11 @@ export class FirstLoad {
     }
   }
 
+  /** Deletes all keys, search indexes and function libraries. */
   async #flush(): Promise<void> {
-    await this.to.redis.callIn(0)("FLUSHALL");
+    const call = this.to.redis.callIn(0);
+    await call("FLUSHALL");
+    await call("function", CATALOG_KEY, "flush");
   }
 
   /**

@@ -46,6 +46,15 @@ export const FIRST_LOAD_MUTANTS: readonly Mutant[] = [
       "the cluster keeps a part of the dump",
     ],
   ]),
+  ...mutantsOf("core", { test, filter: "no function library stays" }, [
+    [
+      "first load: the libraries of a failed load stay",
+      "bulk/first_load.ts",
+      'await call("function", CATALOG_KEY, "flush");',
+      "",
+      "the server has functions that its dump lacks",
+    ],
+  ]),
   ...mutantsOf("core", { test, filter: "after a power loss" }, [
     [
       "first load: the pages of an unfinished key stay",

@@ -14,6 +14,7 @@ import { clusterLimits } from "../../../core/bulk/limits.ts";
 import { inBatches } from "../../../core/bulk/put.ts";
 import type { SourceKey } from "../../../core/bulk/source.ts";
 import { createClient } from "../../../core/client/client.ts";
+import { CATALOG_KEY } from "../../../core/keyspace/redis/scripting/libraries.ts";
 import { rowName, Space } from "../../../core/keyspace/rows.ts";
 import { buildString } from "../../../core/keyspace/serial/built.ts";
 import { addingCalls } from "../../../core/keyspace/serial/calls.ts";
@@ -289,6 +290,23 @@ Deno.test("first load: damage and unfit keys leave no key", async () => {
   const unfit = (letter: string) => keyOf(letter.repeat(101), "hash", 600);
   const [total, said] = await scene.finish(put(load, [unfit("a"), ...fit, unfit("b")]));
   assertEquals([total, said.length, cluster.count(0, Space.Pages)], [5, 2, 0]);
+});
+
+Deno.test("first load: no function library stays of a load that has failed or was interrupted", async () => {
+  const cluster = await NewCluster.start({ msn: 13 });
+  const { scene } = cluster;
+  const add = ({ to }: FirstLoad, name: string) => {
+    const code = `#!lua name=${name}\nredis.register_function('answer', function() return 42 end)`;
+    return to.redis.callIn(0)("function", CATALOG_KEY, "replace", code);
+  };
+  // Each library has the same function, so it is refused beside another one.
+  const failed = await cluster.load();
+  const addTwo = () => add(failed, "first").then(() => add(failed, "second"));
+  await assertRejects(() => scene.finish(failed.allOrNothing(addTwo)), Error, "answer already exists");
+  await scene.finish(add(failed, "interrupted"));
+  const next = await cluster.load();
+  await scene.finish(next.empty());
+  await scene.finish(add(next, "last"));
 });
 
 Deno.test("first load: after a power loss, the next load leaves no key or page of the first", () =>
