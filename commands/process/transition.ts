@@ -28,5 +28,6 @@ export function mayBePlain({ tls, tlsTransition }: TlsSettings): boolean {
 export function unprotectedAdvice({ tls }: TlsSettings, flagAdvice = "accept that with"): string {
   return tls === "off"
     ? `Create certificates with kv cert and pass their directory to --tls, or ${flagAdvice} --insecure`
-    : "With --tls-transition it still accepts callers without TLS, so keep --insecure until you remove that";
+    : "With --tls-transition it accepts callers without TLS. If the cluster has TLS already, remove that flag. " +
+      "If it is turning TLS on, keep --insecure until the end";
 }

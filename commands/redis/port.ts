@@ -275,7 +275,12 @@ export class RedisPort {
   }
 
   get #hasUsers(): boolean {
-    if (this.certificates === undefined || this.#hasPlainClients) return false;
+    return this.#hasUsersWithTls && !this.#hasPlainClients;
+  }
+
+  /** Whether the cluster checks every login, unless it is in its transition to TLS. */
+  get #hasUsersWithTls(): boolean {
+    if (this.certificates === undefined) return false;
     return this.options.server === undefined || this.#password === undefined;
   }
 
@@ -284,7 +289,7 @@ export class RedisPort {
    * without TLS, and needs the rights of a server for that.
    */
   get #hasPlainClients(): boolean {
-    return this.certificates?.transition?.hasPlainClients ?? false;
+    return this.certificates?.transition?.mayHavePlainClients ?? false;
   }
 
   get #sentinelAddress(): Address | undefined {
@@ -345,7 +350,8 @@ export class RedisPort {
     const starting = startLoading(this.#settings(), {
       logins: { ...declared, isNeeded: declared.isNeeded || this.#password !== undefined },
       isAlone: this.#isLoneServer,
-      hasUsers: this.#hasUsers,
+      // While the stage of a transition is not known, the cluster may be one that has only TLS.
+      hasUsers: () => this.#hasUsersWithTls && !this.certificates?.transition?.hasPlainClients,
       progress: server?.progress,
     });
     await this.#openPorts(starting.then(({ frontEnd }) => frontEnd));

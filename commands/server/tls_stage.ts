@@ -27,7 +27,7 @@ export function keepTlsStage({ config, credentials, directory, io }: Plan): void
   }
   const transition = transitionOf(config);
   transition?.onChange(() => {
-    if (transition.hasPlainClients) return;
+    if (transition.mayHavePlainClients) return;
     io.err("warning: tlsTransition has no effect, because this cluster accepts only TLS. Remove the setting");
   });
   if (saved !== undefined) {

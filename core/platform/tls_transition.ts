@@ -23,7 +23,7 @@ export function isTlsStage(text: string | undefined): text is TlsStage {
 
 /**
  * What a process with the setting `tlsTransition` knows of its cluster's stage. The setting alone admits no plain
- * caller at kv's own port: the cluster may have ended its transition, or never have had one.
+ * caller at any port: the cluster may have ended its transition, or never have had one.
  */
 export class TlsTransition {
   /** Undefined until the process has learned the stage. It only advances, so an old ring reopens nothing. */
@@ -41,9 +41,14 @@ export class TlsTransition {
     return this.#stage !== undefined && !this.isOpen;
   }
 
-  /** Whether Redis clients may connect, and log in, as they did without TLS. */
-  get hasPlainClients(): boolean {
+  /** Whether Redis clients log in as they did without TLS, or may turn out to once the stage is known. */
+  get mayHavePlainClients(): boolean {
     return this.#stage !== "only";
+  }
+
+  /** Whether Redis clients are known to be allowed to connect, and log in, as they did without TLS. */
+  get hasPlainClients(): boolean {
+    return this.#stage !== undefined && this.mayHavePlainClients;
   }
 
   get mode(): TlsMode {

@@ -98,6 +98,32 @@ Deno.test("TLS transition: the setting opens nothing in a cluster that has alway
   assertMatch(await redisReplies({ address: redis, ca }, "SET a 1"), /^-NOAUTH/);
 });
 
+Deno.test("TLS transition: a server that cannot learn the stage opens nothing at its Redis port", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { path } = stack.use(await TempDirectory.make());
+  const { ca, transition } = await makeCertificates(path, [ownHost(1)]);
+  const port = freePort();
+  const address = `${ownHost(1)}:${port}`;
+  const place = ["--bind", ownHost(1), "--port", `${port}`, "--dir", path];
+  const cluster = ["--peers", [1, 2, 3].map(ownHost).map((host) => `${host}:${port}`).join()];
+  const deadZooKeeper = ["--zk", `127.0.0.1:${freePort()}`];
+  const server = stack.use(new ServerMachine([...place, ...cluster, ...deadZooKeeper, ...transition]));
+  const assertLoading = async () => assertMatch(await redisReplies({ address, ca }, "GET a"), /^-LOADING/);
+  await settles("the port opens", assertLoading);
+  const withoutLogin = redisReplies({ address, ca }, "CONFIG GET dir").catch(() => "");
+  assertNotMatch(await redisReplies(address, "GET a").catch(() => ""), /LOADING/);
+  await assertLoading();
+  await server.process.kill();
+  assertEquals(await withoutLogin, "", "the command waits for the cluster's users");
+});
+
+Deno.test("TLS transition: a new server with the setting serves plain clients at once", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { redis, restart, transition } = await prepare(stack);
+  await restart(...transition);
+  assertEquals(await redisReplies(redis, "SET a 1"), "+OK");
+});
+
 Deno.test("TLS transition: without a password, clients go on, and the transition can be called off", async () => {
   await using stack = new AsyncDisposableStack();
   const { redis, addr, restart, transition } = await prepare(stack);
@@ -127,7 +153,10 @@ Deno.test("TLS transition: the safeguards of a server without TLS still apply", 
     "--zk",
     `127.0.0.1:${freePort()}`,
   ];
-  assertMatch(await errorOf("server", ...port, ...peers, ...transition), /keep --insecure/);
+  assertMatch(
+    await errorOf("server", ...port, ...peers, ...transition),
+    /TLS already, remove.*keep --insecure/,
+  );
   assertMatch(await errorOf("master", ...master, ...transition), /keep --insecure/);
   assertMatch(
     await errorOf("server", ...port, "--tls-transition", "yes"),

@@ -51,7 +51,7 @@ export interface LoadingOptions {
    */
   readonly isAlone: boolean;
   /** Whether the cluster has TLS, and so will demand a login whatever the rules of its default user say. */
-  readonly hasUsers?: boolean | undefined;
+  readonly hasUsers?: (() => boolean) | undefined;
   readonly progress?: Readonly<LoadProgress> | undefined;
 }
 
@@ -100,7 +100,7 @@ export class LoadingAccounts implements Accounts {
    */
   vouchesFor(account: Account): boolean {
     const { isOn, takesAnyPassword } = account.rights.acl;
-    const isOpenToAll = isOn && takesAnyPassword && !this.options.hasUsers;
+    const isOpenToAll = isOn && takesAnyPassword && !this.options.hasUsers?.();
     return account !== this.anonymous || isOpenToAll;
   }
 

@@ -18,6 +18,13 @@ const OF_RULES = mutantsOf("core", { test: "tests/unit/tls/transition_test.ts" }
     "an emptied ZooKeeper lets plain callers in",
   ],
   [
+    "transition: the setting alone opens the Redis port",
+    "platform/tls_transition.ts",
+    "this.#stage !== undefined && this.mayHavePlainClients",
+    "this.mayHavePlainClients",
+    "a cluster with only TLS admits plain clients while a server starts",
+  ],
+  [
     "transition: removing the setting renews nothing",
     "ring/tls.ts",
     'stage === undefined ? "only" : "ending"',

@@ -148,7 +148,7 @@ Deno.test("loading: only a user with the right stops the server", async () => {
     await known.connect().ask("SHUTDOWN", "AUTH probe probe", "SHUTDOWN"),
     /^-NOAUTH .* \+OK -NOPERM /,
   );
-  const unsure = await starting(false, { hasUsers: true });
+  const unsure = await starting(false, { hasUsers: () => true });
   assertEquals(await unsure.connect().ask("PING", "SHUTDOWN"), LOADING);
   assertEquals([known.stops, unsure.stops], [[], []]);
 });

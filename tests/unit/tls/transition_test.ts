@@ -58,7 +58,7 @@ Deno.test("transition: only a ring with members opens it, and no ring reopens it
     followTlsStage({ transition }, ring);
     return [transition.isOpen, transition.hasEnded, transition.hasPlainClients];
   };
-  assertEquals(stateAfter(BLANK), [false, false, true]);
+  assertEquals(stateAfter(BLANK), [false, false, false]);
   assertEquals(stateAfter(ring), [true, false, true]);
   assertEquals(stateAfter({ ...ring, tls: { stage: "ending" } }), [false, true, true]);
   assertEquals(stateAfter(ring), [false, true, true]);
