@@ -332,6 +332,7 @@ export class PendingBatch implements Waiting {
       new MultiStart(parts, parts.access.grantor, unit!, priority);
     const start: Start = this.#multiStart ? this.#multiStart.poll(nowMs) : "by-age";
     this.isQueued = start === "queued";
+    if (this.isQueued && parts.pausedRuns.hasPrecedent) this.#reportProgress(nowMs);
     if (start === "queued" || start === "pinned") this.#activeMs = nowMs;
     else this.#sliced = new SlicedRun(parts, this, () => this.newRun(), start === "with-precedence");
     return "waiting";

@@ -80,6 +80,15 @@ story("a long unit reports progress, but not while it repeats what it has done b
   assert(sent.progress! > reported);
 });
 
+story("a MULTI reports progress while it waits for a running one", async (bench, a) => {
+  const running = multi(a1, 1000, 300);
+  a.send(running, WRITE);
+  await until(bench, () => running.slices >= 5);
+  const queued = a.send(multi(a2, 1001), WRITE);
+  await until(bench, () => running.slices >= 250);
+  assert(queued.text === undefined && queued.progress! > 0);
+});
+
 story("MULTIs run one at a time, oldest first", async (bench, a) => {
   const running = multi(a1, 1002);
   a.send(running, WRITE);
