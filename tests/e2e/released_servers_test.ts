@@ -20,8 +20,12 @@ import { needs } from "../runner/tools.ts";
 // kv's commands read it there.
 Deno.env.set("KV_REDIS_PASSWORD", PASSWORD);
 
-const RELEASES = ["218f556b", "c75d28e5", "4ac975fb", "d014fc13"] as const;
-const LONE_SERVERS = [...RELEASES.map((release) => `${release}-server`), "d014fc13-shards"];
+const RELEASES = ["218f556b", "c75d28e5", "4ac975fb", "d014fc13", "6870f8dd"] as const;
+const LONE_SERVERS = [
+  ...RELEASES.map((release) => `${release}-server`),
+  "d014fc13-shards",
+  "6870f8dd-shards",
+];
 
 /** 218f556b computed the expiry times in its backup from TTLs, so its latency has moved them. */
 const RESTORE_SLACK_MS: Record<string, number> = { "218f556b-server": 60_000 };
@@ -63,7 +67,9 @@ for (const name of LONE_SERVERS) {
   });
 }
 
-for (const name of ["archive-1", "c75d28e5-archive", "4ac975fb-archive", "d014fc13-archive"]) {
+for (
+  const name of ["archive-1", "c75d28e5-archive", "4ac975fb-archive", "d014fc13-archive", "6870f8dd-archive"]
+) {
   Deno.test(`${name} is verified, and restored whole`, async () => {
     const fixture = loadFixture(name);
     await using directory = await TempDirectory.make();

@@ -187,7 +187,7 @@ function upWithRedis(fixture: Fixture, directory: string): KvProcess {
   return new KvProcess(upOn(directory, "--redis", "127.0.0.1:", ...fixture.flags));
 }
 
-for (const release of ["a188a6f", "c75d28e5", "4ac975fb", "d014fc13"]) {
+for (const release of ["a188a6f", "c75d28e5", "4ac975fb", "d014fc13", "6870f8dd"]) {
   Deno.test(`kv up and backup of ${release}, with all Redis types`, async (t) => {
     const fixture = loadFixture(`${release}-up`);
     const expected: Description = JSON.parse(fixture.notes["description"]!);

@@ -286,6 +286,12 @@ const MAKERS: Readonly<Record<string, (tree: string, cwd: string) => Promise<Fix
   "d014fc13-shards": (tree, cwd) => loneServer(tree, cwd, ["--shards", "3"]),
   "d014fc13-peers": threeMachines,
   "d014fc13-archive": archiveOfLoneServer,
+  "6870f8dd-up": upWithAllTypes,
+  "6870f8dd-queue": busyQueue,
+  "6870f8dd-server": loneServer,
+  "6870f8dd-shards": (tree, cwd) => loneServer(tree, cwd, ["--shards", "3"]),
+  "6870f8dd-peers": threeMachines,
+  "6870f8dd-archive": archiveOfLoneServer,
 };
 
 /** Runs this script again with the release's deno.json, so that the release's modules find their libraries. */

@@ -15,7 +15,10 @@ async function addBase(tree: string, location: string, keyFile: string): Promise
   const { Catalog } = await import(`${tree}/core/archive/reading/catalog.ts`);
   const { Replay } = await import(`${tree}/core/archive/reading/replay.ts`);
   const { Rebuilt } = await import(`${tree}/core/archive/restore/rebuilt.ts`);
-  const { Pacer } = await import(`${tree}/core/bulk/pacer.ts`);
+  // Before 0.8 it was in another folder.
+  const { Pacer } = await import(`${tree}/core/platform/pacer.ts`).catch(() =>
+    import(`${tree}/core/bulk/pacer.ts`)
+  );
   const { ScratchFile } = await import(`${tree}/core/bulk/scratch_file.ts`);
   const { finished } = await import(`${tree}/core/keyspace/steps.ts`);
   const { openNameless } = await import(`${tree}/core/platform/disk.ts`);

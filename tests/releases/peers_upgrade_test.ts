@@ -132,7 +132,7 @@ async function upgrade(
   });
 }
 
-for (const release of ["218f556b", "c75d28e5", "4ac975fb", "d014fc13"]) {
+for (const release of ["218f556b", "c75d28e5", "4ac975fb", "d014fc13", "6870f8dd"]) {
   for (const [tls, owner] of [[false, "first"], [true, "last"]] as const) {
     const name = `a rolling upgrade of three machines of ${release}, ${tls ? "with" : "without"} TLS`;
     Deno.test(name, needs("zookeeper", "history"), async (t) => {
@@ -142,7 +142,9 @@ for (const release of ["218f556b", "c75d28e5", "4ac975fb", "d014fc13"]) {
   }
 }
 
-Deno.test("a rolling upgrade of three shards of d014fc13", needs("zookeeper", "history"), async (t) => {
-  await using directory = await TempDirectory.make();
-  await upgrade(t, await checkOut("d014fc13", directory.path), false, "first", { shards: 3 });
-});
+for (const release of ["d014fc13", "6870f8dd"]) {
+  Deno.test(`a rolling upgrade of three shards of ${release}`, needs("zookeeper", "history"), async (t) => {
+    await using directory = await TempDirectory.make();
+    await upgrade(t, await checkOut(release, directory.path), false, "first", { shards: 3 });
+  });
+}

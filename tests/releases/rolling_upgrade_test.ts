@@ -142,7 +142,10 @@ async function upgradeWithMixedFrontEnds(release: string, level: number): Promis
   }
 }
 
-const RELEASED_LEVELS = [["a188a6f", 3], ["c75d28e5", 5], ["4ac975fb", 6], ["d014fc13", 7]] as const;
+const RELEASED_LEVELS = [["a188a6f", 3], ["c75d28e5", 5], ["4ac975fb", 6], ["d014fc13", 7], [
+  "6870f8dd",
+  8,
+]] as const;
 
 for (const [release, level] of RELEASED_LEVELS) {
   Deno.test(

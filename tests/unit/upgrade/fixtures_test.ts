@@ -32,6 +32,10 @@ const RELEASED = [
   ["d014fc13-server", "kv-server/node", [11, 7, 4]],
   ["d014fc13-shards", "kv-server/node", [11, 7, 4]],
   ["d014fc13-peers", "127.254.0.1/kv-server/node", [11, 7, undefined]],
+  ["6870f8dd-up", "data1", [11, 8, 2]],
+  ["6870f8dd-server", "kv-server/node", [11, 8, 4]],
+  ["6870f8dd-shards", "kv-server/node", [11, 8, 4]],
+  ["6870f8dd-peers", "127.254.0.1/kv-server/node", [11, 8, undefined]],
 ] as const;
 
 Deno.test("fixtures: each released format of directory, ring and backup has one", () => {
@@ -47,7 +51,15 @@ Deno.test("fixtures: each released format of directory, ring and backup has one"
 });
 
 Deno.test("fixtures: each released format of the archive has one", () => {
-  for (const name of ["archive-1", "c75d28e5-archive", "4ac975fb-archive", "d014fc13-archive"]) {
+  for (
+    const name of [
+      "archive-1",
+      "c75d28e5-archive",
+      "4ac975fb-archive",
+      "d014fc13-archive",
+      "6870f8dd-archive",
+    ]
+  ) {
     const [, start] = loadFixture(name).files[logName(1)]!;
     assertEquals(start.slice(0, 9), "kvArchiv\x01", name);
   }
@@ -63,6 +75,8 @@ const FILLED_SPACES = [
   ["4ac975fb-queue", ["Grants", "Outbox", "Replies"]],
   ["d014fc13-up", ["Pages", "System"]],
   ["d014fc13-queue", ["Grants", "Outbox", "Replies"]],
+  ["6870f8dd-up", ["Pages", "System"]],
+  ["6870f8dd-queue", ["Grants", "Outbox", "Replies"]],
 ] as const;
 
 for (const [name, spaces] of FILLED_SPACES) {
