@@ -35,7 +35,9 @@ const linkToCut = ({ cut }) => linkTo({ cut: String(cut) });
 
 /** @param {"writes" | "deletes"} name @returns {(row: Row) => string} */
 const sincePrevious = (name) => ({ moment, previous }) =>
-  previous ? ((moment.listedAt ?? 0) > previous.cut ? "≥ " : "") + integer(moment[name] - previous[name]) : "";
+  previous
+    ? ((moment.listedAt ?? 0) > previous.cut ? "≥ " : "") + integer(moment[name] - previous[name])
+    : "";
 
 /** @type {Column<Row>[]} */
 const COLUMNS = [
