@@ -58,6 +58,10 @@
 {{- if and $hasPeers $hadTls (not $wasInTransition) (not $values.tlsSecret) }}
 {{- fail "a cluster that requires TLS cannot turn it off pod by pod. Keep tlsSecret; with --reuse-values, Helm does that" }}
 {{- end }}
+{{- /* kv 0.8 does not record that it has TLS, so its pods would admit plain callers. A stalled rollout may need the value. */}}
+{{- if and $values.tlsTransition $hadTls (not $wasInTransition) (not $isRolling) }}
+{{- fail "this release has TLS already, and tlsTransition is only for turning it on. Upgrade with --set tlsTransition=false" }}
+{{- end }}
 {{- if and $hasPeers $values.tlsSecret (not $values.tlsTransition) }}
 {{- if not $hadTls }}
 {{- fail "pods with TLS cannot talk to those without it. Upgrade with --set tlsTransition=true first, and set that to false when the clients use TLS" }}

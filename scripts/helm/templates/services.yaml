@@ -4,7 +4,10 @@ apiVersion: v1
 kind: Service
 metadata: {{- include "kv.metadata" (dict "root" . "labels" $service.labels "annotations" $service.annotations) | nindent 2 }}
 spec:
+  {{- /* The chart of kv 0.8 had no type. Naming the default would undo one that was set with kubectl. */}}
+  {{- if ne $service.type "ClusterIP" }}
   type: {{ $service.type }}
+  {{- end }}
   {{- with $service.loadBalancerSourceRanges }}
   loadBalancerSourceRanges: {{ toJson . }}
   {{- end }}

@@ -141,7 +141,9 @@ Deno.test(
         objects["StatefulSet/kv"].spec;
       const [{ args, resources, securityContext }] = template.spec.containers;
       const services = ["kv", "kv-peers"].map((name) => objects[`Service/${name}`].spec)
-        .map(({ selector, ports }) => [selector, ports.toSorted((a: any, b: any) => a.port - b.port)]);
+        .map((
+          { type, selector, ports },
+        ) => [type, selector, ports.toSorted((a: any, b: any) => a.port - b.port)]);
       const flags = args.filter((word: string) => !word.startsWith("--http="));
       const pod = [
         template.metadata.labels,
@@ -325,3 +327,33 @@ Deno.test("chart: only tlsTransition lets a server with TLS take plain connectio
     "--insecure",
   ]);
 });
+
+Deno.test(
+  "chart: an upgrade may turn TLS on only by a transition, and cannot reopen it",
+  needs("helm"),
+  async () => {
+    // `helm template` finds no live StatefulSet, so a value stands in for it.
+    await using chart = await TempDirectory.make();
+    cpSync(CHART, chart.path, { recursive: true });
+    const helpers = read("templates/_helpers.tpl")
+      .replace(
+        'lookup "apps/v1" "StatefulSet" .Release.Namespace (include "kv.name" .)',
+        ".Values.global.live",
+      );
+    Deno.writeTextFileSync(`${chart.path}/templates/_helpers.tpl`, helpers);
+    const upgrade = (before: object, after: object, updateRevision = "1") => {
+      const live = { ...render(before)["StatefulSet/kv"], status: { currentRevision: "1", updateRevision } };
+      render({ ...after, "global.live": live }, ["--is-upgrade"], chart.path);
+    };
+    const tls = { tlsSecret: "t" };
+    const transition = { ...tls, tlsTransition: true };
+    upgrade({}, transition);
+    upgrade(transition, transition);
+    upgrade(transition, tls);
+    upgrade(tls, transition, "stalled");
+    assertThrows(() => upgrade({}, tls), Error, "tlsTransition=true first");
+    assertThrows(() => upgrade(transition, tls, "rolling"), Error, "may not have TLS yet");
+    assertThrows(() => upgrade(tls, {}), Error, "cannot turn it off");
+    assertThrows(() => upgrade(tls, transition), Error, "has TLS already");
+  },
+);
