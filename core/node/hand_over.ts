@@ -46,7 +46,8 @@ export class SlotHandOver {
     if (this.#hasBegun) {
       if (needing.length === 0 && !slots.replicator.hasStoppedToAdd) return "over";
     } else {
-      if (slots.peers.isCutOff) return "over";
+      // The last node to stop reaches no other one, but may still reach a master.
+      if (slots.peers.isCutOff && !slots.replicator.hasStoppedToAdd) return "over";
       if (isMasterAwaited) return "moving";
       if (!canMove || !masters.some((address) => successors.runs(address))) return "over";
     }

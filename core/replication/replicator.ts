@@ -152,7 +152,7 @@ export class Replicator {
    */
   #stoppedToAdd({ inSync: { followers, ringMembers }, neededLsn }: SlotOwner): Progress | undefined {
     const { minInSync, ownership: { ring } } = this.parts;
-    if (!this.#retiring || ringMembers >= minInSync || (ring?.level ?? 0) < HISTORY_LEVEL) return undefined;
+    if (ringMembers >= minInSync || (ring?.level ?? 0) < HISTORY_LEVEL) return undefined;
     return followers.find(({ inRing, isStopping, ackedLsn }) =>
       !inRing && isStopping && ackedLsn >= neededLsn
     );
@@ -365,7 +365,7 @@ export class Replicator {
         retiring: this.#retiring,
         minInSync,
       };
-      const stopped = this.#stoppedToAdd(owner);
+      const stopped = this.#retiring ? this.#stoppedToAdd(owner) : undefined;
       const change = stopped === undefined || stopped.isRefused(nowMs)
         ? nextChange(owner, wanted, limits, nowMs)
         : { kind: ProposalKind.ADD_STOPPED, follower: stopped, reason: "it can lead the next start" };
