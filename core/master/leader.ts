@@ -1,7 +1,5 @@
 /** The control loop of the active master. */
 
-import { withLoginChange } from "../acl/login_change.ts";
-import { needsAcl } from "../acl/users.ts";
 import {
   formatRegistration,
   type Paths,
@@ -16,7 +14,6 @@ import { CoordinatorError, type Session } from "../coordination/coordinator.ts";
 import { breakLock, lockHolder } from "../coordination/lock.ts";
 import {
   candidates,
-  commonLevel,
   join,
   listStandbys,
   type RefusedCandidate,
@@ -33,14 +30,13 @@ import { foreignNodes } from "./foreign.ts";
 import { isAtBrokenLink } from "./links.ts";
 import type { NodeWatch } from "./node_watch.ts";
 import { passLaterEpochs } from "./later_epochs.ts";
-import { force, ringToAccept, withHigherVersions } from "./operator.ts";
+import { force, ringToAccept } from "./operator.ts";
 import { promote, toAskForPromotion } from "./promote.ts";
-import { applyProposals, type Judged, toAskForProposals } from "./proposals.ts";
-import { type Circumstances, withDrained, withDrainUndone, withOnly } from "./removal.ts";
+import { toAskForProposals } from "./proposals.ts";
+import { changedBy, type RingRequest } from "./requests.ts";
 import { RingWriter } from "./ring_writer.ts";
 import { stepAside, toAskForSteppingAside } from "./step_aside.ts";
 import {
-  canHave,
   type Inspections,
   type MachinePolicy,
   newestById,
@@ -54,11 +50,8 @@ import { KvError, messageOf } from "../platform/errors.ts";
 import type { Address, World } from "../platform/ports.ts";
 import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import { contradiction, ringToMessage } from "../ring/document.ts";
-import { rebalanced } from "../ring/placement.ts";
-import { withPrimary } from "../ring/primary.ts";
-import { tooLarge, whyNoRoomForUsers } from "../ring/room.ts";
+import { tooLarge } from "../ring/room.ts";
 import {
-  ACL_LEVEL,
   checkSameSettings,
   clusterSettingsOf,
   createRing,
@@ -69,24 +62,9 @@ import {
   sameRef,
 } from "../ring/ring.ts";
 import { cluster } from "../rpc/server_messages.ts";
-import type {
-  ChangeUserRequest,
-  FinalExportRequest,
-  ForceOwnerRequest,
-  SetFollowingRequest,
-  SetLoaderRequest,
-  SetMaxmemoryRequest,
-} from "../../proto/gen/kv/v1/admin.ts";
-import type { ProposeRequest, RefusedProposal, SuspectRequest } from "../../proto/gen/kv/v1/cluster.ts";
+import type { ForceOwnerRequest } from "../../proto/gen/kv/v1/admin.ts";
+import type { SuspectRequest } from "../../proto/gen/kv/v1/cluster.ts";
 import type { ForeignNode } from "../../proto/gen/kv/v1/kv.ts";
-import { type ArchivingChange, withArchiving } from "../ring/archiving.ts";
-import { withFollowing } from "../ring/following.ts";
-import { withFinalExport } from "../ring/seal.ts";
-import { withLoader } from "../ring/loading.ts";
-import { withoutPastUsers } from "../ring/login_history.ts";
-import { withMaxmemoryAt } from "../ring/maxmemory.ts";
-import { withKeyspaceEvents } from "../ring/keyspace_events.ts";
-import { type TlsChange, withTlsStage } from "../ring/tls.ts";
 
 interface LeaderOptions {
   readonly world: World;
@@ -104,30 +82,6 @@ interface LeaderOptions {
   readonly wake: () => void;
   readonly policy?: MachinePolicy | undefined;
 }
-
-/** A change to the ring that a node or an operator requests. */
-export type RingRequest =
-  /**
-   * The changes of in-sync sets or owners that a slot owner asks for. The master appends those that it refuses to
-   * `refused`.
-   */
-  | { readonly kind: "propose"; readonly request: ProposeRequest; readonly refused: RefusedProposal[] }
-  | { readonly kind: "drain" | "undo-drain" | "primary" | "keep-only"; readonly ref: NodeRef }
-  /** Evens out the nodes' shares of the slots, or with `undo` returns to the nearest-label rule. */
-  | { readonly kind: "rebalance"; readonly undo: boolean }
-  | { readonly kind: "user"; readonly request: ChangeUserRequest }
-  | { readonly kind: "following"; readonly request: SetFollowingRequest }
-  | { readonly kind: "loader"; readonly request: SetLoaderRequest }
-  | { readonly kind: "final-export"; readonly request: FinalExportRequest }
-  | { readonly kind: "archiving"; readonly change: ArchivingChange }
-  | { readonly kind: "tls"; readonly change: TlsChange }
-  | { readonly kind: "events"; readonly classes: string }
-  | { readonly kind: "maxmemory"; readonly request: SetMaxmemoryRequest }
-  | { readonly kind: "raise"; readonly above: number }
-  | { readonly kind: "force"; readonly request: ForceOwnerRequest }
-  /** A request that changes nothing. Its reply proves that the ring is the latest. */
-  | { readonly kind: "confirm" }
-  | { readonly kind: "accept"; readonly from: NodeRef | undefined };
 
 interface Waiting {
   readonly request: RingRequest;
@@ -624,68 +578,6 @@ function withCopies({ ring, copies }: View): RingChange | undefined {
 /** Why the ring cannot take this replication factor; undefined if it can. */
 function tooManyCopies(ring: Ring, copies: number): string | undefined {
   return copies <= ring.copies ? undefined : tooLarge({ ...ring, copies });
-}
-
-/**
- * Applies a node's or an operator's request to the ring. Returns the new ring, the reason as a string if the request is
- * refused, or another error. Requests to force an owner are decided elsewhere.
- */
-function changedBy(
-  request: RingRequest,
-  judged: Judged & Circumstances,
-  nowMs: number,
-): Ring | string | KvError {
-  const { ring } = judged;
-  switch (request.kind) {
-    case "propose":
-      return applyProposals(judged, request.request, request.refused);
-    case "drain":
-      return withDrained(judged, request.ref);
-    case "undo-drain":
-      return withDrainUndone(judged, request.ref);
-    case "keep-only":
-      return withOnly(judged, request.ref);
-    case "primary":
-      if (!canHave(judged.answers, request.ref, 0)) {
-        return "that node does not answer, or cannot write: see kv status";
-      }
-      return withPrimary(ring, request.ref, judged.policy !== undefined);
-    case "rebalance":
-      return rebalanced(ring, request.undo);
-    case "following":
-      return withFollowing(ring, request.request);
-    case "loader":
-      return withLoader(ring, request.request);
-    case "final-export":
-      return withFinalExport(ring, request.request);
-    case "archiving":
-      return withArchiving(ring, request.change);
-    case "tls":
-      return withTlsStage(ring, request.change);
-    case "events":
-      return withKeyspaceEvents(ring, request.classes);
-    case "maxmemory":
-      return withMaxmemoryAt(ring, request.request, nowMs);
-    case "raise":
-      return withHigherVersions(ring, request.above, commonLevel(ring, judged.registered));
-    case "user":
-      return withUser(ring, request.request, nowMs);
-    case "accept":
-      return "the coordinator's ring is the one that the nodes know: there is nothing to accept";
-    default:
-      return ring;
-  }
-}
-
-function withUser(ring: Ring, request: ChangeUserRequest, nowMs: number): Ring | string | KvError {
-  const changed = withLoginChange(ring, request, nowMs);
-  if (typeof changed === "string" || changed instanceof KvError) return changed;
-  if (ring.level < ACL_LEVEL && changed.users?.some(needsAcl)) {
-    return "ACL rules and such names need every server to run this version: finish the upgrade (see kv status)";
-  }
-  if (whyNoRoomForUsers(ring, changed) === undefined) return changed;
-  const lean = withoutPastUsers(changed);
-  return whyNoRoomForUsers(ring, lean) ?? lean;
 }
 
 /** The error of a master that may not write the ring. It has done nothing for the request. */
