@@ -254,7 +254,7 @@ export class SlotIndex {
     const isStale = this.#changed.has(key) || this.#pass?.keys.has(key) === true;
     if (row?.type !== this.type) {
       if (!isStale && !this.#index?.has(key) && !this.#index?.hasLeftOut(key)) {
-        // A failed document has an expiry time too. If that outlived its key, searches would wait for it forever.
+        // A document that the filter excludes has an expiry time too. If that outlived its key, searches would wait for it forever.
         this.#noteExpiry(key, undefined);
         return false;
       }

@@ -25,7 +25,7 @@ export const SEARCH_MUTANTS: readonly Mutant[] = [
   ]),
   ...mutantsOf("core/node/search", { test, filter: "a failed document" }, [
     [
-      "an index keeps the expiry of a failed document that is gone",
+      "an index keeps the expiry of a filtered document that is gone",
       "slot_index.ts",
       "this.#noteExpiry(key, undefined);",
       "",

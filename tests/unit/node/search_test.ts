@@ -80,14 +80,15 @@ for (const msn of [1, 13]) {
     assertEquals(await find("@tag:{a}"), "", "one slot's expiries take more than one batch");
   });
 
-  Deno.test(`a search goes on after a failed document with a TTL has gone (${msn} slots)`, async () => {
+  Deno.test(`a search goes on after a failed document with a TTL has gone, or a filtered one (${msn} slots)`, async () => {
     const { call, find, stage } = await indexed({ msn });
-    await call(`${CREATE}; hset doc:good tag a`);
+    await call(`${CREATE.replace("SCHEMA", "FILTER !exists(@hidden) SCHEMA")}; hset doc:good tag a`);
     for (const key of ["doc:expired", "doc:deleted"]) {
       await call(`hset ${key} tag a n bad; pexpire ${key} 3000`);
+      await call(`hset ${key}:hidden tag a hidden 1; pexpire ${key}:hidden 3000`);
     }
     assertEquals(await find("*"), "doc:good");
-    await call("del doc:deleted");
+    await call("del doc:deleted; del doc:deleted:hidden");
     await stage.pass(3100);
     assertEquals(await find("*"), "doc:good");
   });
