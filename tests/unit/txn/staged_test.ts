@@ -349,7 +349,10 @@ Deno.test("a large unit leaves the batch that it has shared", async () => {
 
 Deno.test("a large unit's garbage is delivered after its pages", async () => {
   const { call, stage, rows } = await largeWorld({ msn: 1 });
-  await call(`RPUSH list ${KEYS.map((key) => key.padEnd(900, ".")).join(" ")}; DEL list`);
+  const push = `RPUSH list ${KEYS.map((key) => key.padEnd(900, ".")).join(" ")}`;
+  // The pages of a list that the unit itself has made would not be logged.
+  await call(push);
+  await call(`${push}; DEL list`);
   assertEquals(await call("EXISTS list"), "0");
   await stage.until("no page is left", () => rows(Space.Staged).length + rows(Space.Pages).length === 0);
 });
