@@ -119,9 +119,10 @@ Deno.test("deposing: neither a master that has been replying slowly, nor a pause
   for (const other of others) other.pause();
   await world.runMs(1500);
   for (const other of others) other.resume();
-  for (const delayMs of [200, 700]) {
+  // A few prompt replies do not make the others forget the slow ones.
+  for (const [delayMs, forMs] of [[200, 5000], [700, 5000], [0, 2000], [700, 5000]] as const) {
     for (const other of others) world.network.slow(first!.name, other.name, delayMs);
-    await world.runMs(5000);
+    await world.runMs(forMs);
   }
   assertEquals(depositions(world), 0);
 });
