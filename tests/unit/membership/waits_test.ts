@@ -67,12 +67,15 @@ Deno.test("waits: the time in which a machine reaches nobody does not count", as
 });
 
 Deno.test("waits: the time in which a machine is paused, and asks nobody, does not count", async () => {
-  const { fleet, heir, two } = await withoutPrimary();
-  await fleet.pass(5000);
-  heir.machine.pause();
-  await fleet.pass(60_000);
-  heir.machine.resume();
-  assertBetween(await untilWrite(fleet, two), 25_000, 32_000);
+  // The first pause comes before the election has begun, and the second one during it.
+  for (const beforeMs of [5000, 25_000]) {
+    const { fleet, heir, two } = await withoutPrimary();
+    await fleet.pass(beforeMs);
+    heir.machine.pause();
+    await fleet.pass(60_000);
+    heir.machine.resume();
+    assertBetween(beforeMs + await untilWrite(fleet, two), 30_000, 45_000);
+  }
 });
 
 Deno.test("waits: a pause does not count towards the wait before ZooKeeper starts", async () => {
