@@ -3,6 +3,8 @@
  * files or the ring is used only once the ring has reached its level. That makes rolling upgrades possible.
  */
 
+/** The lowest ring level at which servers run. A stored ring below it is raised at a start. */
+export const OLDEST_LEVEL = 9;
 /** The highest ring level that this version supports. */
 export const LEVEL = 9;
 /** The level that a cluster reaches by itself, once all its nodes support it. */
