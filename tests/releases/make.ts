@@ -292,6 +292,12 @@ const MAKERS: Readonly<Record<string, (tree: string, cwd: string) => Promise<Fix
   "0.8-shards": (tree, cwd) => loneServer(tree, cwd, ["--shards", "3"]),
   "0.8-peers": threeMachines,
   "0.8-archive": archiveOfLoneServer,
+  "0.9-up": upWithAllTypes,
+  "0.9-queue": busyQueue,
+  "0.9-server": loneServer,
+  "0.9-shards": (tree, cwd) => loneServer(tree, cwd, ["--shards", "3"]),
+  "0.9-peers": threeMachines,
+  "0.9-archive": archiveOfLoneServer,
 };
 
 /** Runs this script again with the release's deno.json, so that the release's modules find their libraries. */

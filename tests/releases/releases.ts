@@ -9,6 +9,7 @@ export const COMMITS = {
   "0.6": "4ac975fb",
   "0.7": "d014fc13",
   "0.8": "6870f8dd",
+  "0.9": "332aab7c",
 } as const;
 
 export type Release = keyof typeof COMMITS;

@@ -37,6 +37,10 @@ const RELEASED = [
   ["0.8-server", "kv-server/node", [11, 8, 4]],
   ["0.8-shards", "kv-server/node", [11, 8, 4]],
   ["0.8-peers", "127.254.0.1/kv-server/node", [11, 8, undefined]],
+  ["0.9-up", "data1", [11, 9, 2]],
+  ["0.9-server", "kv-server/node", [11, 9, 4]],
+  ["0.9-shards", "kv-server/node", [11, 9, 4]],
+  ["0.9-peers", "127.254.0.1/kv-server/node", [11, 9, undefined]],
 ] as const;
 
 Deno.test("fixtures: each released format of directory, ring and backup has one", () => {
@@ -75,6 +79,8 @@ const FILLED_SPACES = [
   ["0.7-queue", ["Grants", "Outbox", "Replies"]],
   ["0.8-up", ["Pages", "System"]],
   ["0.8-queue", ["Grants", "Outbox", "Replies"]],
+  ["0.9-up", ["Pages", "System"]],
+  ["0.9-queue", ["Grants", "Outbox", "Replies"]],
 ] as const;
 
 for (const [name, spaces] of FILLED_SPACES) {
