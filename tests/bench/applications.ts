@@ -1,5 +1,5 @@
 /**
- * Whole applications on a lone `kv server` and on Redis: a forum, a spam filter, and the bulk operations of a queue.
+ * Whole applications on a standalone `kv server` and on Redis: a forum, a spam filter, and the bulk operations of a queue.
  * Prints the manual's tables of their CPU times, cold and warm, and of the sizes from which clients time out.
  */
 
@@ -16,7 +16,7 @@ import { buildChosen } from "./binary.ts";
 import { subjectOf } from "./meter/subjects.ts";
 import { hardware } from "./report.ts";
 import { interruption } from "./signals.ts";
-import { pairOf, type Store } from "./sweep/lone_server.ts";
+import { pairOf, type Store } from "./sweep/standalone_server.ts";
 
 const { only, scale, against } = readFlags({
   only: text("the rows whose titles match, such as forum or search", "REGEX"),

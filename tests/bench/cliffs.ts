@@ -1,5 +1,5 @@
 /**
- * Runs every command with a large input, alone and in a script, on a lone `kv server` and on Redis. Prints the CPU time of
+ * Runs every command with a large input, alone and in a script, on a standalone `kv server` and on Redis. Prints the CPU time of
  * each, and the longest wait of another client's `PING`. The table begins with the cases that are furthest over a limit.
  */
 
@@ -11,7 +11,7 @@ import { type Case, CASES } from "./cliffs/cases.ts";
 import { type Cost, Subject, type Way, WAYS } from "./cliffs/subject.ts";
 import { hardware, markdownTable, rounded } from "./report.ts";
 import { interruption } from "./signals.ts";
-import { pairOf } from "./sweep/lone_server.ts";
+import { pairOf } from "./sweep/standalone_server.ts";
 
 /** A case is a cliff if it takes this many times Redis' CPU time, or delays a `PING` for this long. */
 const RATIO_MAX = 10;

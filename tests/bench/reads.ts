@@ -37,7 +37,7 @@ interface Shape {
   readonly writesPercent: number;
 }
 
-const LONE_GETS: Shape = { connections: 1, pipeline: 1, writesPercent: 0 };
+const ONE_CLIENT_GETS: Shape = { connections: 1, pipeline: 1, writesPercent: 0 };
 const RATES: Readonly<Record<string, Omit<Shape, "connections">>> = {
   "GET with 5 % writes, per second": { pipeline: 1, writesPercent: 5 },
   "GET in pipelines of 16, per second": { pipeline: 16, writesPercent: 0 },
@@ -145,8 +145,8 @@ async function measureLatency(peers: Peers<Machine>): Promise<number> {
   const follower = peers.machines.find((machine) => machine !== owner)!;
   await using _distance = await follower.place.slowNetwork(DISTANCE_MS);
   using _preference = prefer(peers);
-  await load(targetsOf(peers, follower), LONE_GETS, WARM_UP_MS / 2);
-  return (await load(targetsOf(peers, follower), LONE_GETS, WARM_UP_MS / 2)).medianUs;
+  await load(targetsOf(peers, follower), ONE_CLIENT_GETS, WARM_UP_MS / 2);
+  return (await load(targetsOf(peers, follower), ONE_CLIENT_GETS, WARM_UP_MS / 2)).medianUs;
 }
 
 /** Returns the median of the longest times between two replies to a writer, while a reader is killed. */
@@ -163,7 +163,7 @@ async function measurePause(peers: Peers<Machine>): Promise<number> {
     const reader = plain ?? followers[attempt % 2]!;
     const target = { host: owner!.place.address, port: REDIS_PORT, password: peers.password };
     {
-      await using _reads = startLoad(targetsOf(peers, reader), LONE_GETS, 60_000);
+      await using _reads = startLoad(targetsOf(peers, reader), ONE_CLIENT_GETS, 60_000);
       using _preference = prefer(peers);
       using writes = new Load(target, { connections: 1, pipeline: 1, timeoutMs: 10_000 });
       await sleep(1000);

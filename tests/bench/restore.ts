@@ -1,5 +1,5 @@
 /**
- * Restores a generated archive into a new lone server, and prints the time and memory that this takes.
+ * Restores a generated archive into a new standalone server, and prints the time and memory that this takes.
  */
 
 import { assertEquals } from "@std/assert";

@@ -1,5 +1,5 @@
 /**
- * `kv server`: how a lone one starts and idles, what three cost when idle, and their pause at a failover. That needs root.
+ * `kv server`: how a standalone one starts and idles, what three cost when idle, and their pause at a failover. That needs root.
  * The part `archive` does not: it measures what an archive costs three machines, and the age of its last moment.
  */
 
@@ -17,13 +17,13 @@ const IDLE_MS = 60_000;
 
 const { runs, only: parts, seconds } = setUp({
   runs: integer("runs of each part", 5),
-  only: subset("parts", ["lone", "idle", "failover", "archive"]),
+  only: subset("parts", ["standalone", "idle", "failover", "archive"]),
   seconds: positive("the length of a run with an archive", 12),
 });
 const network = parts.every((part) => part === "archive") ? undefined : await enterNetwork();
 await using directory = await TempDirectory.make();
 const figures = new Map<string, number[]>();
-if (parts.includes("lone")) await lone();
+if (parts.includes("standalone")) await standalone();
 if (parts.includes("idle")) await idleMachines();
 if (parts.includes("failover")) await failover();
 if (parts.includes("archive")) await archive();
@@ -42,7 +42,7 @@ async function timeWrite(name: string, server: ServerMachine): Promise<void> {
   note(name, performance.now() - startMs);
 }
 
-async function lone(): Promise<void> {
+async function standalone(): Promise<void> {
   await runKv(["server", "--help"]);
   for (let run = 1; run <= runs; run++) {
     await using server = new ServerMachine(["--dir", `${directory.path}/${run}`]);

@@ -17,7 +17,7 @@ import { compareFailovers, ROUNDS_MAX, TABLES } from "./queues/failover.ts";
 import { hardware } from "./report.ts";
 import { interruption } from "./signals.ts";
 import { capacity } from "./sweep/capacity.ts";
-import { pairOf } from "./sweep/lone_server.ts";
+import { pairOf } from "./sweep/standalone_server.ts";
 import { sweep } from "./sweep/sweep.ts";
 
 const ONE_NODE = { data: 1, standbys: 1, frontEnd: "node" } as const;
@@ -75,8 +75,8 @@ const FLAGS = {
   tls: toggle("use mutual TLS everywhere, and omit Redis and its protocol"),
   json: toggle("print every round as JSON"),
   failover: toggle("instead, the failovers of three machines; most need root"),
-  sweep: toggle("instead, the CPU time of many shapes of commands on a lone server"),
-  capacity: toggle("instead, memory, restarts and latency of a lone server with large data"),
+  sweep: toggle("instead, the CPU time of many shapes of commands on a standalone server"),
+  capacity: toggle("instead, memory, restarts and latency of a standalone server with large data"),
 };
 type Flags = Values<typeof FLAGS>;
 
@@ -188,7 +188,7 @@ function chooseWorkloads(
   return { groups: groups.filter(isUsed), hasFailover };
 }
 
-async function compareLoneServers(flags: Flags, ended: Promise<never>): Promise<void> {
+async function compareStandaloneServers(flags: Flags, ended: Promise<never>): Promise<void> {
   const stores = pairOf(flags.against);
   const names = new RegExp(flags.workloads ?? "");
   await using parts = new AsyncDisposableStack();
@@ -235,5 +235,5 @@ async function compareStores(flags: Flags, ended: Promise<never>): Promise<void>
 const flags = setUp(FLAGS, NOTES);
 checkMode(flags);
 if (flags.failover) await measureFailovers(flags, interruption());
-else if (flags.sweep || flags.capacity) await compareLoneServers(flags, interruption());
+else if (flags.sweep || flags.capacity) await compareStandaloneServers(flags, interruption());
 else await compareStores(flags, interruption());

@@ -5,7 +5,7 @@
 
 import { assert, assertEquals, assertMatch, assertNotMatch } from "@std/assert";
 import { KvProcess, pause, runKv } from "./harness/process.ts";
-import { type Lone, startLone } from "./harness/servers.ts";
+import { type Standalone, startStandalone } from "./harness/servers.ts";
 import { Connection, range } from "../releases/connection.ts";
 import type { SeededRandom } from "../sim/world/random.ts";
 import { contentOf, drawKeys, readsOf, type TypedKey } from "../unit/bulk/typed_keys.ts";
@@ -110,13 +110,13 @@ function startWriter(redis: Connection, random: SeededRandom) {
   return writer;
 }
 
-function moveArgs(from: Lone, to: Lone): string[] {
+function moveArgs(from: Standalone, to: Standalone): string[] {
   const url = `redis://127.0.0.1:${to.port}`;
   return ["export", url, "--follow", "--final", "--replace", "--addr", from.addr];
 }
 
 /** Starts a move, and calls it off at a random step. If it has ended by then, `kv admin unseal` does that. */
-async function callOff(from: Lone, to: Lone, random: SeededRandom): Promise<string> {
+async function callOff(from: Standalone, to: Standalone, random: SeededRandom): Promise<string> {
   await using move = new KvProcess(moveArgs(from, to));
   await move.errorLine(random.pick([/keys were copied/, /^writes will pause/, /^sealed: /]));
   move.signal(random.pick(["SIGINT", "SIGTERM", "SIGKILL"] as const));
@@ -136,9 +136,9 @@ Deno.test("a move takes a random mix of keys and users along, after attempts tha
   fuzz(1, async (random) => {
     await using stack = new AsyncDisposableStack();
     const directives = ["--maxmemory", "1gb", "--maxmemory-policy", "allkeys-lru"];
-    const from = await startLone(stack, ...directives, ...random.pick(LAYOUTS));
-    const to = await startLone(stack, ...directives, ...random.pick(LAYOUTS));
-    const connect = ({ port }: Lone) => stack.use(new Connection(`127.0.0.1:${port}`));
+    const from = await startStandalone(stack, ...directives, ...random.pick(LAYOUTS));
+    const to = await startStandalone(stack, ...directives, ...random.pick(LAYOUTS));
+    const connect = ({ port }: Standalone) => stack.use(new Connection(`127.0.0.1:${port}`));
     const here = connect(from);
     const there = connect(to);
     const still = drawKeys(random, 15);

@@ -1,13 +1,13 @@
-/** What the tools carry between a lone server and a sharded one, beside the keys. */
+/** What the tools carry between a standalone server and a sharded one, beside the keys. */
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { KvProcess, runKv } from "./harness/process.ts";
-import { startLone } from "./harness/servers.ts";
+import { startStandalone } from "./harness/servers.ts";
 import { Connection, range } from "../releases/connection.ts";
 
 async function startConnected(stack: AsyncDisposableStack, ...flags: string[]) {
-  const lone = await startLone(stack, ...flags);
-  return { ...lone, redis: stack.use(new Connection(`127.0.0.1:${lone.port}`)) };
+  const standalone = await startStandalone(stack, ...flags);
+  return { ...standalone, redis: stack.use(new Connection(`127.0.0.1:${standalone.port}`)) };
 }
 
 Deno.test("a move is called off by a hang-up, and the next one brings users and settings", async () => {

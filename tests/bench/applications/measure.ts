@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { cpuUs } from "../meter/libc.ts";
-import { LoneServer, type Store } from "../sweep/lone_server.ts";
+import { StandaloneServer, type Store } from "../sweep/standalone_server.ts";
 import { encode, type Encoded, Pipeline } from "../sweep/pipeline.ts";
 import type { Application, Call, Task, Timeout } from "./application.ts";
 
@@ -43,7 +43,7 @@ function encoded(calls: readonly Call[]): Encoded {
 
 /** Has a Redis run the commands, and returns its dump. */
 async function dumpOf(redis: Store, calls: Iterable<Call>): Promise<Uint8Array> {
-  await using server = new LoneServer(redis, ["--appendonly", "no"]);
+  await using server = new StandaloneServer(redis, ["--appendonly", "no"]);
   await server.start();
   using client = new Pipeline(server.port);
   const held: Call[] = [];
@@ -55,8 +55,8 @@ async function dumpOf(redis: Store, calls: Iterable<Call>): Promise<Uint8Array> 
 }
 
 /** Returns a server whose first start loads the dump. Redis takes it as the base of its log. */
-function serverOn(store: Store, dump: Uint8Array): LoneServer {
-  const server = new LoneServer(store, store.isKv ? KV_FLAGS : []);
+function serverOn(store: Store, dump: Uint8Array): StandaloneServer {
+  const server = new StandaloneServer(store, store.isKv ? KV_FLAGS : []);
   Deno.writeFileSync(`${server.directory}/${store.isKv ? "dump.rdb" : "appendonly.aof"}`, dump);
   return server;
 }
@@ -70,12 +70,12 @@ export async function prime(kv: Store, redis: Store): Promise<void> {
   await client.call(["EVAL", "for n = 1, 17000 do redis.call('SET', 'a' .. n, n) end", "0"]);
 }
 
-function cpuMsOf({ pid }: LoneServer): number {
+function cpuMsOf({ pid }: StandaloneServer): number {
   return cpuUs(pid) / 1000;
 }
 
 /** Resolves with the server's CPU time so far, once it has finished its work in the background. */
-async function cpuMsWhenIdle(server: LoneServer): Promise<number> {
+async function cpuMsWhenIdle(server: StandaloneServer): Promise<number> {
   for (let tries = 1;; tries++) {
     const beforeMs = cpuMsOf(server);
     await sleep(IDLE.ms);
@@ -85,7 +85,7 @@ async function cpuMsWhenIdle(server: LoneServer): Promise<number> {
 }
 
 async function runRound(
-  server: LoneServer,
+  server: StandaloneServer,
   operations: readonly Encoded[][],
   clients: number,
 ): Promise<Round> {
@@ -115,7 +115,7 @@ function costOf(rounds: readonly Round[]): Cost {
   };
 }
 
-async function runTask(servers: readonly LoneServer[], task: Task, rounds: number): Promise<Result> {
+async function runTask(servers: readonly StandaloneServer[], task: Task, rounds: number): Promise<Result> {
   const { title, operations, clients = 1, timeout } = task;
   // Only kv compiles while it runs, so only kv can be cold.
   for (const server of servers.filter(({ store }) => store.isKv)) {

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { mayWrite } from "../../../core/keyspace/redis/command.ts";
 import { commandNamed } from "../../../core/keyspace/redis/table.ts";
 import { TICK_US, tickedUs, usedUs } from "../cpu_time.ts";
-import { LoneServer, type Store } from "../sweep/lone_server.ts";
+import { StandaloneServer, type Store } from "../sweep/standalone_server.ts";
 import { type Command, encode, Pipeline } from "../sweep/pipeline.ts";
 import type { Case } from "./cases.ts";
 import { FIXTURES } from "./fixtures.ts";
@@ -32,14 +32,14 @@ end`;
 const IDLE = { share: 0.05, ms: 40, triesMax: 100 };
 
 export class Subject implements AsyncDisposable {
-  readonly #server: LoneServer;
+  readonly #server: StandaloneServer;
   readonly #parts = new AsyncDisposableStack();
   /** The fixtures that the server has. Undefined once a case has written. */
   #loaded: Set<string> | undefined;
   #pinger: Pinger | undefined;
 
   constructor(store: Store, private readonly size: number) {
-    this.#server = this.#parts.use(new LoneServer(store));
+    this.#server = this.#parts.use(new StandaloneServer(store));
   }
 
   /** Returns the cost of the process's first script. */

@@ -118,7 +118,7 @@ export const LOADS = {
   set: { depth: 1, operation: set },
   set16: { depth: 16, operation: set },
   incr16: { depth: 16, operation: (key) => [["INCR", key("n")]] },
-  lone: { depth: 1, isSingle: true, operation: set },
+  single: { depth: 1, isSingle: true, operation: set },
   job: {
     depth: 6,
     isSingle: true,

@@ -32,7 +32,10 @@ const flags = readFlags({
     undefined,
   ),
   binary: toggle("measure bin/kv, which is built if it is stale, instead of the source"),
-  layout: choice("a lone server, which is the default; the same behind kv redis; or three machines", LAYOUTS),
+  layout: choice(
+    "a standalone server, which is the default; the same behind kv redis; or three machines",
+    LAYOUTS,
+  ),
   connections: integer("connections of the loads that take several", 2, { max: 1000 }),
   rounds: integer("counted rounds of each load", 3),
   functions: integer("list so many of the costliest functions", 0, { min: 0 }),
@@ -42,7 +45,7 @@ const flags = readFlags({
   warm: positive("with --time: CPU seconds of warm-up; V8 takes half of them to compile", 7),
   "as-counted": toggle("with --time: use the clock and V8's flags of a count, as a busy machine needs"),
 }, NOTES);
-const { loads, connections, layout = "lone" } = flags;
+const { loads, connections, layout = "standalone" } = flags;
 const isHeld = !flags.time || flags["as-counted"];
 
 if (layout === "peers" && isHeld) {
@@ -94,8 +97,8 @@ await using scratch = await makeScratch();
 const ours = relative(".", flags.binary ? BINARY : PROJECT) || ".";
 const subjects: Subject[] = [];
 for (const name of [ours, ...new Set(flags.against)]) subjects.push(await subjectOf(name, scratch.path));
-if (layout !== "lone" && subjects.some(({ isKv }) => !isKv)) {
-  throw new UsageError("the meter runs Redis only with --layout lone");
+if (layout !== "standalone" && subjects.some(({ isKv }) => !isKv)) {
+  throw new UsageError("the meter runs Redis only with --layout standalone");
 }
 
 takeTurnsOnOneCore();

@@ -8,8 +8,8 @@ import type { Status } from "../../e2e/harness/peers.ts";
 import { Connection } from "./connection.ts";
 import type { Subject } from "./subjects.ts";
 
-/** A lone server; the same behind `kv redis`; or three machines, of which the client uses the owner. */
-export const LAYOUTS = ["lone", "proxy", "peers"] as const;
+/** A standalone server; the same behind `kv redis`; or three machines, of which the client uses the owner. */
+export const LAYOUTS = ["standalone", "proxy", "peers"] as const;
 export type Layout = typeof LAYOUTS[number];
 
 const PASSWORD = "password-of-the-meter";
@@ -111,7 +111,7 @@ export class Servers implements AsyncDisposable {
     const servers = stack.use(new Servers(subject, setup));
     if (!subject.isKv) await servers.#startRedis();
     else if (setup.layout === "peers") await servers.#startPeers();
-    else await servers.#startLone();
+    else await servers.#startStandalone();
     await eventually("the server takes a write", () => {
       using connection = servers.connect();
       connection.call([["SET", "ready", "1"]]);
@@ -164,7 +164,7 @@ export class Servers implements AsyncDisposable {
     await this.#spawn("owner", [this.subject.program, ...flags]).printed(/Ready to accept/);
   }
 
-  async #startLone(): Promise<void> {
+  async #startStandalone(): Promise<void> {
     const node = `${LOOPBACK}:${freePort()}`;
     const flags = ["--bind", LOOPBACK, "--port", `${this.#port}`, "--addr", node, "--dir", this.directory];
     await this.#kv("owner", ["server", ...flags]).printed(/^ready redis/m);

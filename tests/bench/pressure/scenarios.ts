@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Fleet } from "./fleets.ts";
 import { Load, type Measured, type Shape, type Target } from "./load.ts";
-import { grpcClient, nativeClient } from "./own_port.ts";
+import { grpcClient, nativeClient } from "./grpc_port.ts";
 
 const BUSY = { connections: 50, timeoutMs: 5000 };
 const OWN_PORT = { ...BUSY, connections: 10 };

@@ -1,10 +1,10 @@
-/** A lone `kv server` whose CPU time and longest wait the search benchmark measures. */
+/** A standalone `kv server` whose CPU time and longest wait the search benchmark measures. */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { Connection } from "../../differential/resp.ts";
 import { Pinger } from "../cliffs/pinger.ts";
 import { usedUs } from "../cpu_time.ts";
-import { LoneServer } from "../sweep/lone_server.ts";
+import { StandaloneServer } from "../sweep/standalone_server.ts";
 import { type Command, Pipeline } from "../sweep/pipeline.ts";
 
 /** The cost of some commands. */
@@ -17,13 +17,13 @@ export interface Cost {
 
 export class Subject {
   private constructor(
-    private readonly server: LoneServer,
+    private readonly server: StandaloneServer,
     private readonly pipeline: Pipeline,
     private readonly connection: Connection,
   ) {}
 
   static async start(parts: AsyncDisposableStack, ...flags: string[]): Promise<Subject> {
-    const server = parts.use(new LoneServer({ title: "kv", isKv: true }, flags));
+    const server = parts.use(new StandaloneServer({ title: "kv", isKv: true }, flags));
     await server.start();
     return new Subject(
       server,

@@ -226,11 +226,11 @@ const COMMANDS: Group = {
   ],
 };
 
-const LONE_GET: Commands = { ...GET, connections: 1 };
+const ONE_CLIENT_GET: Commands = { ...GET, connections: 1 };
 
 /** The reads and the writes choose among the same keys. */
 function readsBeside(name: string, title: string, writes: Commands): Workload {
-  const reads = reading(name, `GET, one client, beside ${title}`, LONE_GET);
+  const reads = reading(name, `GET, one client, beside ${title}`, ONE_CLIENT_GET);
   return {
     ...reads,
     showsLatency: true,
@@ -255,7 +255,7 @@ const MACHINES: Group = {
     { ...command("machines-set1", "SET, one client", { ...SET, connections: 1 }), showsLatency: true },
     reading("machines-get", `GET, ${CONNECTIONS} connections`, GET),
     reading("machines-get16", `GET, ${CONNECTIONS} pipelines of 16`, { ...GET, pipeline: 16 }),
-    { ...reading("machines-get1", "GET, one client", LONE_GET), showsLatency: true },
+    { ...reading("machines-get1", "GET, one client", ONE_CLIENT_GET), showsLatency: true },
     readsBeside("machines-beside", `${CONNECTIONS} writers`, SET),
   ],
 };

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { percentile } from "../failover/figures.ts";
 import { markdownTable, rounded } from "../report.ts";
 import { any, text, times } from "./data.ts";
-import { LoneServer, type Store } from "./lone_server.ts";
+import { StandaloneServer, type Store } from "./standalone_server.ts";
 import { Pipeline } from "./pipeline.ts";
 
 interface Size {
@@ -41,7 +41,7 @@ async function write(
 }
 
 /** kv compacts when it has enough garbage, and then begins a new generation of a data file. */
-async function beginCompaction(server: LoneServer, size: Size): Promise<void> {
+async function beginCompaction(server: StandaloneServer, size: Size): Promise<void> {
   using client = new Pipeline(server.port);
   if (!server.store.isKv) return await client.call("BGREWRITEAOF");
   const dataFiles = () => server.files.filter((path) => path.includes("/files/")).sort().join();
@@ -53,7 +53,7 @@ async function beginCompaction(server: LoneServer, size: Size): Promise<void> {
 }
 
 /** In ms. Each counts from when its write was due, so a stall counts for all writes that it delays. */
-async function latencies({ port }: LoneServer, { keys, valueBytes }: Size): Promise<number[]> {
+async function latencies({ port }: StandaloneServer, { keys, valueBytes }: Size): Promise<number[]> {
   using stack = new DisposableStack();
   const clients = Array.from({ length: TIMED.clients }, () => stack.use(new Pipeline(port)));
   await Promise.all(clients.map((each) => each.call("PING")));
@@ -70,7 +70,7 @@ async function latencies({ port }: LoneServer, { keys, valueBytes }: Size): Prom
   return await Promise.all(writes);
 }
 
-async function measure(server: LoneServer, size: Size): Promise<number[]> {
+async function measure(server: StandaloneServer, size: Size): Promise<number[]> {
   await server.start();
   using client = new Pipeline(server.port);
   await write(client, size, (written) => written >= size.keys);
@@ -106,7 +106,7 @@ export async function capacity(
     for (const store of stores) {
       console.error(`${size.name}: ${store.title}`);
       await using own = parts.use(new AsyncDisposableStack());
-      const figures = await measure(own.use(new LoneServer(store)), size);
+      const figures = await measure(own.use(new StandaloneServer(store)), size);
       rows.push([size.name, store.title, ...figures.map(rounded)]);
     }
   }

@@ -4,7 +4,7 @@ import { usedUs } from "../cpu_time.ts";
 import { percentile } from "../failover/figures.ts";
 import { markdownTable, rounded } from "../report.ts";
 import { DATA } from "./data.ts";
-import { LoneServer, type Store } from "./lone_server.ts";
+import { StandaloneServer, type Store } from "./standalone_server.ts";
 import { encode, Pipeline } from "./pipeline.ts";
 import { CHANNEL, SETUP, type Shape, SHAPES } from "./shapes.ts";
 
@@ -30,7 +30,7 @@ function median(values: readonly number[]): number {
   return percentile(values, 50);
 }
 
-class SweptServer extends LoneServer {
+class SweptServer extends StandaloneServer {
   readonly #filled = new Set<string>();
   #operations = 0;
 

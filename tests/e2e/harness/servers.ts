@@ -58,14 +58,14 @@ export function settledOwner(hosts: readonly string[], flags: readonly string[] 
   }, 500);
 }
 
-/** A lone server, with its Redis port and the address for kv's commands. */
-export interface Lone {
+/** A standalone server, with its Redis port and the address for kv's commands. */
+export interface Standalone {
   readonly server: ServerMachine;
   readonly port: string;
   readonly addr: string;
 }
 
-export async function startLone(stack: AsyncDisposableStack, ...layout: string[]): Promise<Lone> {
+export async function startStandalone(stack: AsyncDisposableStack, ...layout: string[]): Promise<Standalone> {
   const port = `${freePort()}`;
   const addr = `127.0.0.1:${freePort()}`;
   const dir = stack.use(await TempDirectory.make()).path;

@@ -1,38 +1,38 @@
-/** `kv export --follow --final` between lone servers of each layout, under a BullMQ queue that nobody stops. */
+/** `kv export --follow --final` between standalone servers of each layout, under a BullMQ queue that nobody stops. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { openClient } from "../harness/load.ts";
 import { eventually, KvProcess, runKv } from "../harness/process.ts";
-import { type Lone, startLone } from "../harness/servers.ts";
+import { type Standalone, startStandalone } from "../harness/servers.ts";
 import { startLibraries } from "../redis/programs.ts";
 import { Connection } from "../../releases/connection.ts";
 
-const kv = ({ addr }: Lone, ...args: string[]) => runKv([...args, "--addr", addr]);
+const kv = ({ addr }: Standalone, ...args: string[]) => runKv([...args, "--addr", addr]);
 
-function exportArgs(from: Lone, to: Lone): string[] {
+function exportArgs(from: Standalone, to: Standalone): string[] {
   return ["export", `redis://127.0.0.1:${to.port}`, "--follow", "--final", "--replace", "--addr", from.addr];
 }
 
-async function versionOf(lone: Lone, key: string): Promise<number> {
-  return JSON.parse((await kv(lone, "get", key, "--output", "json")).out).version;
+async function versionOf(standalone: Standalone, key: string): Promise<number> {
+  return JSON.parse((await kv(standalone, "get", key, "--output", "json")).out).version;
 }
 
 /** Takes and releases a lock, and returns its fencing token. */
-async function nextToken({ addr }: Lone): Promise<number> {
+async function nextToken({ addr }: Standalone): Promise<number> {
   using client = openClient([addr]);
   const lock = await client.lock("leader");
   await lock.release();
   return lock.token;
 }
 
-async function restart({ server }: Lone): Promise<void> {
+async function restart({ server }: Standalone): Promise<void> {
   await server.process.kill();
   server.start();
   await server.process.ready("redis");
 }
 
 /** Resolves with the IDs of the jobs that the source has acknowledged. `disturb` runs once the source is sealed. */
-async function move(from: Lone, to: Lone, disturb?: () => Promise<void>): Promise<string[]> {
+async function move(from: Standalone, to: Standalone, disturb?: () => Promise<void>): Promise<string[]> {
   await using application = startLibraries("sealed.mjs", from.port);
   await application.lines(/^added /, 30);
   assertEquals(await from.server.ask("SET token 1"), "+OK");
@@ -54,9 +54,9 @@ async function move(from: Lone, to: Lone, disturb?: () => Promise<void>): Promis
 
 Deno.test("a busy queue moves from one slot and from 137 slots to shards, and back", async () => {
   await using stack = new AsyncDisposableStack();
-  const single = await startLone(stack);
-  const shards = await startLone(stack, "--shards", "3");
-  const slots = await startLone(stack, "--msn", "137");
+  const single = await startStandalone(stack);
+  const shards = await startStandalone(stack, "--shards", "3");
+  const slots = await startStandalone(stack, "--msn", "137");
 
   const killed = stack.use(new KvProcess(exportArgs(single, shards)));
   await killed.errorLine(/^sealed: /);

@@ -3,10 +3,15 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { eventually, KvProcess } from "../harness/process.ts";
-import { type Lone, startLone } from "../harness/servers.ts";
+import { type Standalone, startStandalone } from "../harness/servers.ts";
 
 /** Starts an export, and resolves when its last checks wait for the target, under the seal. */
-async function stalledMove(stack: AsyncDisposableStack, from: Lone, to: Lone, ...flags: string[]) {
+async function stalledMove(
+  stack: AsyncDisposableStack,
+  from: Standalone,
+  to: Standalone,
+  ...flags: string[]
+) {
   const sockets: Socket[] = [];
   const resumed = Promise.withResolvers<void>();
   let isStalled = false;
@@ -42,8 +47,8 @@ async function stalledMove(stack: AsyncDisposableStack, from: Lone, to: Lone, ..
 
 Deno.test("a move that cannot end lifts its seal", async (t) => {
   await using servers = new AsyncDisposableStack();
-  const from = await startLone(servers);
-  const to = await startLone(servers, "--shards", "3");
+  const from = await startStandalone(servers);
+  const to = await startStandalone(servers, "--shards", "3");
   const takesWrites = () => from.server.replies("SET probe 2", /OK/);
   /** With these flags, no timeout can lift the seal in the place of what a step tests. */
   const patient = ["--timeout-ms", "3600000"];

@@ -1,4 +1,4 @@
-/** A lone server as the source or target of copies. Its `send` and `kv` fail the test at any error. */
+/** A standalone server as the source or target of copies. Its `send` and `kv` fail the test at any error. */
 
 import { assertEquals } from "@std/assert";
 import { startTarget } from "./following.ts";

@@ -1,4 +1,4 @@
-/** Clients that put keys at kv's own port: kv's client, and unary calls of a stock gRPC client. */
+/** Clients that put keys at the gRPC port: kv's client, and unary calls of a stock gRPC client. */
 
 import { Client, credentials, Metadata } from "@grpc/grpc-js";
 import { portBeside } from "../../../core/platform/server_ports.ts";

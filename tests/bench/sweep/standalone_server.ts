@@ -1,4 +1,4 @@
-/** A lone `kv server`, or a Redis that fsyncs every write, and what the kernel knows about its process. */
+/** A standalone `kv server`, or a Redis that fsyncs every write, and what the kernel knows about its process. */
 
 import { readdirSync, statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -37,7 +37,7 @@ export function pairOf(against: string | undefined): readonly [Store, Store] {
   }];
 }
 
-export class LoneServer implements AsyncDisposable {
+export class StandaloneServer implements AsyncDisposable {
   readonly port = freePort();
   readonly directory = Deno.makeTempDirSync({ prefix: "kv-bench-" });
   #process: KvProcess | undefined;
