@@ -1,5 +1,6 @@
 /**
- * Whole applications on a standalone `kv server` and on Redis: a forum, a spam filter, and the bulk operations of a queue.
+ * Whole applications on a standalone `kv server` and on Redis: a forum, a spam filter, and the bulk operations
+ * of a queue.
  * Prints the manual's tables of their CPU times, cold and warm, and of the sizes from which clients time out.
  */
 

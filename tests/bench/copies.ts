@@ -1,4 +1,4 @@
-/** Copies many small keys between standalone servers with each tool, and counts the CPU time of the command and the servers. */
+/** Copies many small keys between standalone servers with each tool, and counts the CPU time of all processes. */
 
 import { assertEquals } from "@std/assert";
 import { integer } from "../runner/flags.ts";

@@ -1,4 +1,7 @@
-/** The CPU time of a standalone `kv server` for building indexes, searching and indexed writes, and others' waits meanwhile. */
+/**
+ * The CPU time of a standalone `kv server` for building indexes, searching and indexed writes, and others' waits
+ * meanwhile.
+ */
 
 import { readBinary } from "../../core/platform/bytes.ts";
 import { choice, integer, listOf } from "../runner/flags.ts";

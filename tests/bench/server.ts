@@ -1,5 +1,6 @@
 /**
- * `kv server`: how a standalone one starts and idles, what three cost when idle, and their pause at a failover. That needs root.
+ * `kv server`: how a standalone one starts and idles, what three cost when idle, and their pause at a failover.
+ * That needs root.
  * The part `archive` does not: it measures what an archive costs three machines, and the age of its last moment.
  */
 
