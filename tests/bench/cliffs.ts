@@ -1,6 +1,7 @@
 /**
  * Runs every command with a large input, alone and in a script, on a standalone `kv server` and on Redis. Prints the
- * CPU time of each, and the longest wait of another client's `PING`. The table begins with the cases that are furthest over a limit.
+ * CPU time of each, and the longest wait of another client's `PING`. The table begins with the cases that are
+ * furthest over a limit.
  */
 
 import { REDIS_COMMANDS } from "../../core/keyspace/redis/table.ts";
