@@ -114,11 +114,11 @@ export interface ChangeUserRequest {
     | { $case: "allow"; allow: Rule }
     | { $case: "edits"; edits: UserEdits }
     | undefined;
-  /** Applied after the change. Ignored below level 5. */
+  /** Applied after the change. */
   passwords?:
     | PasswordChange
     | undefined;
-  /** Present if the change comes from the files of `kv server`. Ignored below level 6. */
+  /** Present if the change comes from the files of `kv server`. */
   file?: FileChange | undefined;
 }
 
@@ -138,7 +138,7 @@ export interface PasswordChange {
   configured?:
     | ConfiguredPassword
     | undefined;
-  /** From the loader of a new cluster, with `configured`. Ignored below level 6. */
+  /** From the loader of a new cluster, with `configured`. */
   restored?: SavedLogins | undefined;
 }
 
@@ -152,7 +152,7 @@ export interface ConfiguredPassword {
     | undefined;
   /** It differs from that of the machine's last start. */
   isChanged: boolean;
-  /** The machine's files declare the default user, so the password is only for kv's own port. */
+  /** The machine's files declare the default user, so the password is only for the gRPC port. */
   declaresDefault: boolean;
 }
 
@@ -195,7 +195,7 @@ export interface RecoverRequest {
   isConfirmed: boolean;
   /** The machines that the operator has agreed to give up. The request is refused unless just these are missing. */
   missing: string[];
-  /** The machine becomes a lone server at its next start. */
+  /** The machine becomes a standalone server at its next start. */
   isAlone: boolean;
   /** The operator's name, which the ring records. */
   by: string;
@@ -224,7 +224,7 @@ export interface SetMaxmemoryRequest {
   directives?:
     | string
     | undefined;
-  /** From level 9 on: takes, renews or ends the lease that suspends the limit. The other fields are then ignored. */
+  /** Takes, renews or ends the lease that suspends the limit. The other fields are then ignored. */
   isSuspended?: boolean | undefined;
 }
 
@@ -237,7 +237,7 @@ export interface FinalExportRequest {
   step: string;
   exporter: string;
   target: string;
-  /** With "begin": the export will send "finish", which one of release 0.7 does not. */
+  /** Always set with "begin": the export will send "finish". */
   willFinish?: boolean | undefined;
 }
 
@@ -279,7 +279,7 @@ export interface ArchiveReply {
   /** The number and time of the cut that was stored. They are 0 for a take-over, and while a base is still under way. */
   cut: number;
   atMs: number;
-  /** The path of the master's --archive-key. Absent: there is none, or the master is older. */
+  /** The path of the master's --archive-key. Absent: there is none. */
   keyFile?: string | undefined;
 }
 

@@ -17,7 +17,7 @@ export enum ProposalKind {
   REMOVE = 2,
   /** HAND_OVER - The follower is in sync and is to own the slot; the present owner stays in the in-sync set. */
   HAND_OVER = 3,
-  /** ADD_STOPPED - From level 5 on. As ADD, by an owner that is stopping, for a follower that has stopped with all that is committed. */
+  /** ADD_STOPPED - As ADD, by an owner that is stopping, for a follower that has stopped with all that is committed. */
   ADD_STOPPED = 4,
 }
 
@@ -69,28 +69,21 @@ export interface InspectReply {
   clusterId: string;
   /** Slots that are usable, but have corrupt values that no other replica has sent. */
   withLostValues: number[];
-  /** Absent before level 5. */
   disk?: DiskReport | undefined;
-  links?:
-    | Links
-    | undefined;
-  /** Absent: an older node. */
+  links?: Links | undefined;
   succession?:
     | Succession
     | undefined;
-  /** For how long the process has been held up since its start, in all. Absent in 0.5. */
+  /** For how long the process has been held up since its start, in all. */
   pausedMs?:
     | number
     | undefined;
-  /** The slots in which the node could not answer all searches at once. Absent if there are none, and in 0.7. */
+  /** The slots in which the node could not answer all searches at once. Absent if there are none. */
   unbuilt?:
     | SlotList
     | undefined;
-  /** The share of its memory budget that is in use; 0 without a budget. Absent before level 7. */
-  memoryShare?:
-    | number
-    | undefined;
-  /** Both are absent before level 8. */
+  /** The share of its memory budget that is in use; 0 without a budget. */
+  memoryShare?: number | undefined;
   cpu?: CpuReport | undefined;
   delays?: LinkDelays | undefined;
 }
@@ -145,7 +138,7 @@ export interface DiskReport {
   hasRoom: boolean;
   /** How many replicas the node's writes need. */
   minInSync: number;
-  /** The median duration of its recent fsyncs. Absent: there were none, or the node is below level 8. */
+  /** The median duration of its recent fsyncs. Absent: there were none. */
   medianSyncMs?: number | undefined;
 }
 
@@ -266,7 +259,7 @@ export interface SlotHistory {
   history: TermHistory | undefined;
 }
 
-/** The terms of a log, oldest first: see core/storage/log/terms.ts. Logs have terms from ring level 5 on. */
+/** The terms of a log, oldest first: see core/storage/log/terms.ts. A log stored by 0.4 or before has none. */
 export interface TermHistory {
   terms: Term[];
   lastLsn: number;
@@ -350,10 +343,7 @@ export interface Heartbeat {
   clocksMs: number[];
   /** What the owner adds to a Unix time to get a time of each clock. Empty if all are 0. */
   offsetsMs: number[];
-  /**
-   * When the clocks were read, the follower's wall clock showed at least this. 0 before its first reply.
-   * Release 0.3 sends neither field.
-   */
+  /** When the clocks were read, the follower's wall clock showed at least this. 0 before its first reply. */
   followerWallMs?:
     | number
     | undefined;
@@ -361,7 +351,7 @@ export interface Heartbeat {
   isStartingIndexes?:
     | boolean
     | undefined;
-  /** From level 9 on. Absent if there are none. */
+  /** Absent if there are none. */
   grantedReads?: GrantedReads | undefined;
 }
 
@@ -419,9 +409,9 @@ export interface SnapshotBegin {
    * replaced.
    */
   alone: LoneStart[];
-  /** Unique within the slot's epoch. 0: the owner cannot resume a snapshot, as in release 0.3. */
+  /** Unique within the slot's epoch. */
   id: number;
-  /** The owner's. A replica that has committed writes outside it is quarantined too. Absent: an older owner. */
+  /** The owner's. A replica that has committed writes outside it is quarantined too. */
   history?: TermHistory | undefined;
 }
 
@@ -471,15 +461,15 @@ export interface HeartbeatReply {
   diskShortage?:
     | string
     | undefined;
-  /** The slots whose hand-over should wait if they have search indexes. Absent if there are none, and in 0.7. */
+  /** The slots whose hand-over should wait if they have search indexes. Absent if there are none. */
   unbuilt?:
     | SlotList
     | undefined;
-  /** From level 9 on. The follower gives back its read leases of the heartbeat's slots that this does not name. */
+  /** The follower gives back its read leases of the heartbeat's slots that this does not name. */
   readRequest?:
     | ReadRequest
     | undefined;
-  /** From level 9 on. Absent if there are none. */
+  /** Absent if there are none. */
   releasedReaders?: ReleasedReaders | undefined;
 }
 
@@ -529,7 +519,7 @@ export interface SlotPosition {
   partial?:
     | PartialSnapshot
     | undefined;
-  /** From the term of committed_lsn on. Absent: an older follower. */
+  /** From the term of committed_lsn on. */
   history?: TermHistory | undefined;
 }
 

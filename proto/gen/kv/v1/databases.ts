@@ -135,7 +135,7 @@ export interface ScanRequest {
    * It needs the right to, and also gets the expired ones.
    */
   flush: boolean;
-  /** Leave out keys that certainly take fewer bytes, with their names. Nodes of 0.3 ignore this. */
+  /** Leave out keys that certainly take fewer bytes, with their names. */
   minBytes?: number | undefined;
 }
 
@@ -201,7 +201,7 @@ export interface UsageReply {
   expiredFields?:
     | number
     | undefined;
-  /** Only on request. A node of 0.8 has none. */
+  /** Only on request. */
   runningTimes: RunningTime[];
   ringVersion: number;
 }
@@ -297,7 +297,7 @@ export interface ReleaseReply {
   wallMs?:
     | number
     | undefined;
-  /** For each slot. Older nodes send none. */
+  /** For each slot. */
   slots: SlotCut[];
 }
 
@@ -2576,7 +2576,7 @@ export const DatabasesDefinition = {
       responseStream: false,
       options: {},
     },
-    /** From level 5 on: notes the slots' positions, which Release will return. The hold goes on. */
+    /** Notes the slots' positions, which Release will return. The hold goes on. */
     noteCut: {
       name: "NoteCut",
       requestType: ReleaseRequest,
@@ -2621,7 +2621,7 @@ export const DatabasesDefinition = {
       responseStream: false,
       options: {},
     },
-    /** From level 7 on: the definitions of the search indexes. Send it to the owner of the slot that has their row. */
+    /** The definitions of the search indexes. Send it to the owner of the slot that has their row. */
     indexes: {
       name: "Indexes",
       requestType: IndexesRequest,
@@ -2630,7 +2630,7 @@ export const DatabasesDefinition = {
       responseStream: false,
       options: {},
     },
-    /** From level 7 on: one phase of a search, in all of these slots. It leaves out the keys that the caller may not read. */
+    /** One phase of a search, in all of these slots. It leaves out the keys that the caller may not read. */
     search: {
       name: "Search",
       requestType: SearchRequest,
@@ -2639,7 +2639,7 @@ export const DatabasesDefinition = {
       responseStream: false,
       options: {},
     },
-    /** From level 8 on: one step on a cursor of FT.AGGREGATE that this node keeps for the caller. It can be repeated. */
+    /** One step on a cursor of FT.AGGREGATE that this node keeps for the caller. It can be repeated. */
     cursor: {
       name: "Cursor",
       requestType: CursorRequest,

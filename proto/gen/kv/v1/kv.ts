@@ -18,7 +18,7 @@ export enum ErrorCode {
   CLIENT_FORGOTTEN = 6,
   DISK_FULL = 7,
   DAMAGED = 8,
-  /** NOT_AUTHORISED - No release sends it; see FORBIDDEN. */
+  /** NOT_AUTHORISED - Never sent; see FORBIDDEN. */
   NOT_AUTHORISED = 9,
   REFUSED = 10,
   INTERNAL = 11,
@@ -258,10 +258,7 @@ export interface Operation {
   timeLeftMs: number;
   /** As in PutRequest and AddRequest. */
   ttlMs: number;
-  /**
-   * For a PUT with a condition and a TTL: whether it takes or renews a lock, which eviction spares. Clients up to 0.4
-   * leave it out, and their put counts as a lock if its value has the 36 bytes of theirs.
-   */
+  /** For a PUT with a condition and a TTL: whether it takes or renews a lock, which eviction spares. */
   isLock?: boolean | undefined;
 }
 
@@ -291,10 +288,7 @@ export interface Reply {
 
 export interface ReplyBatch {
   replies: Reply[];
-  /**
-   * The node's id. Only in the first message, which has no replies and is sent unprompted. Older releases omit that
-   * message.
-   */
+  /** The node's id. Only in the first message, which has no replies and is sent unprompted. */
   nodeId: string;
 }
 
@@ -316,10 +310,7 @@ export interface ListRequest {
   withoutWaiters?:
     | boolean
     | undefined;
-  /**
-   * For kv's tools, with `types`: longer pages, in which a collection without pages has its stored row as its value.
-   * Nodes of 0.7 ignore this.
-   */
+  /** For kv's tools, with `types`: longer pages, in which a collection without pages has its stored row as its value. */
   roots?: boolean | undefined;
 }
 
@@ -394,30 +385,24 @@ export interface WatchRequest {
   db?:
     | number
     | undefined;
-  /**
-   * With `pages`: the client can read paged strings, whose type is "long-string", and pages that are stored in pieces.
-   * Otherwise a slot is refused as forbidden at the first such row.
-   */
+  /** Always set with `pages`: the client reads paged strings, of type "long-string", and pages that are stored in pieces. */
   longValues?:
     | boolean
     | undefined;
   /**
-   * With `pages`, in a single-slot cluster of ring level 5: asks for a cut, which a CutNote with this ID brings. A
+   * With `pages`, in a single-slot cluster: asks for a cut, which a CutNote with this ID brings. A
    * request with `places` must repeat it.
    */
   cut?:
     | number
     | undefined;
-  /**
-   * With `pages`, from ring level 6 on: the deadlines of hash fields go by the slot's clock, as expiry times do.
-   * Otherwise the owner converts them to its wall clock when it sends them.
-   */
+  /** Always set with `pages`: the deadlines of hash fields go by the slot's clock, as expiry times do. */
   storedDeadlines?:
     | boolean
     | undefined;
   /**
-   * With `rows`: the client can read the rows of the databases from 16 up, whose `space` is 16 more than the database,
-   * and with `pages` the types of Redis' modules. Otherwise a slot is refused as forbidden at the first such row.
+   * Always set with `rows`: the client reads the rows of the databases from 16 up, whose `space` is 16 more than the
+   * database, and with `pages` the types of Redis' modules.
    */
   wideTags?: boolean | undefined;
 }
@@ -493,7 +478,7 @@ export interface CutNote {
 
 /** A slot at a cut. */
 export interface SlotCut {
-  /** The ID of the term that has the cut's LSN. Absent below ring level 5. */
+  /** The ID of the term that has the cut's LSN. Absent if the log has no term there. */
   term?:
     | string
     | undefined;
@@ -545,14 +530,14 @@ export interface DumpPage {
 }
 
 export interface GetRingRequest {
-  /** The caller understands the hash "crc16". A cluster of shards refuses other callers, which would misroute keys. */
+  /** Always set: the caller understands the hash "crc16" of a cluster of shards. */
   knowsShards?: boolean | undefined;
 }
 
 export interface WatchRingRequest {
   /** Send only versions above this. */
   aboveVersion: number;
-  /** The caller understands the hash "crc16". A cluster of shards refuses other callers, which would misroute keys. */
+  /** Always set: the caller understands the hash "crc16" of a cluster of shards. */
   knowsShards?: boolean | undefined;
 }
 
@@ -587,7 +572,7 @@ export interface PingReply {
 }
 
 export interface IdentifyRequest {
-  /** The caller enforces ACL rules. Without this, a user whom they restrict is refused. */
+  /** Always set: the caller enforces ACL rules. */
   knowsAcl?: boolean | undefined;
 }
 
@@ -676,7 +661,7 @@ export interface FollowerStatus {
   transfer:
     | TransferStatus
     | undefined;
-  /** The committed bytes that it lacks, in all slots together. A release before 0.9 leaves this out. */
+  /** The committed bytes that it lacks, in all slots together. */
   lagBytes?:
     | number
     | undefined;
@@ -730,7 +715,7 @@ export interface StatusReply {
   mismatches: MismatchStatus[];
   /** Data nodes and standbys: why they refuse writes, such as a full disk; empty if they accept them. */
   refusesWrites: string;
-  /** With refuses_writes: whether the node lacks memory, and not disk space. Release 0.6 does not send it. */
+  /** With refuses_writes: whether the node lacks memory, and not disk space. */
   isOutOfMemory?:
     | boolean
     | undefined;
@@ -760,7 +745,7 @@ export interface StatusReply {
   traffic:
     | Traffic
     | undefined;
-  /** Of data nodes and standbys: the longest key and value that a put may have. Absent: an older server. */
+  /** Of data nodes and standbys: the longest key and value that a put may have. */
   keyBytesMax?: number | undefined;
   valueBytesMax?:
     | number
@@ -786,7 +771,7 @@ export interface StatusReply {
   redis?:
     | string
     | undefined;
-  /** More about that port, while it is open. Absent for an older server. */
+  /** More about that port, while it is open. */
   announcement?:
     | Announcement
     | undefined;
@@ -799,7 +784,7 @@ export interface StatusReply {
   archive?:
     | ArchiveStatus
     | undefined;
-  /** Data nodes and standbys. Absent: an older server. */
+  /** Data nodes and standbys. */
   links?:
     | Links
     | undefined;
@@ -807,26 +792,26 @@ export interface StatusReply {
   syncMs?:
     | number
     | undefined;
-  /** Data nodes and standbys: the wall clock, as Unix time. Absent: an older server. */
+  /** Data nodes and standbys: the wall clock, as Unix time. */
   wallMs?:
     | number
     | undefined;
-  /** Only nodes that share their process with a master. Absent also for an older server. */
+  /** Only nodes that share their process with a master. */
   launch?:
     | Launch
     | undefined;
-  /** Absent if all search indexes of the node are ready and leave out nothing, and in 0.7. */
+  /** Absent if all search indexes of the node are ready and leave out nothing. */
   indexes?:
     | IndexesStatus
     | undefined;
   /**
    * Whom the server accepts without TLS. "off": it has no TLS. "transition": every caller. "clients": only Redis
-   * clients. "only": nobody. Release 0.8 does not send it.
+   * clients. "only": nobody.
    */
   tls?:
     | string
     | undefined;
-  /** Its values of the settings that must be the same on all servers. Release 0.8 does not send it. */
+  /** Its values of the settings that must be the same on all servers. */
   sharedSettings?: ServerSettings | undefined;
 }
 
@@ -864,7 +849,7 @@ export interface Launch {
   isRedisOpen: boolean;
   /** The name for which clients in Sentinel mode ask. */
   sentinelName: string;
-  /** The memory of the whole host, whatever limits its containers have. Release 0.7 does not send it. */
+  /** The memory of the whole host, whatever limits its containers have. */
   hostMemoryBytes?: number | undefined;
   pod?: Pod | undefined;
 }
@@ -886,7 +871,7 @@ export interface Announcement {
   shards?:
     | Endpoint
     | undefined;
-  /** Its `notify-keyspace-events`, which the ring lacks if a directive has set it. Release 0.7 does not send it. */
+  /** Its `notify-keyspace-events`, which the ring lacks if a directive has set it. */
   keyspaceEvents?: string | undefined;
 }
 
@@ -969,7 +954,7 @@ export interface Traffic {
   writes: number[];
   /** The 99th percentile of latency; 0 if there were no operations. */
   slowMs: number[];
-  /** The 50th percentile. Older servers send neither this field nor the following ones. */
+  /** The 50th percentile. */
   medianMs: number[];
   /** Those of the operations that failed or were refused, other than with WRONG_OWNER. */
   errors: number[];
@@ -1005,7 +990,6 @@ export interface IndexesStatus {
   unready: UnreadyIndex[];
   /** The slots whose builds make progress, so that planned work waits for them. */
   awaitedSlots: number[];
-  /** Empty in 0.8. */
   leftOut: LeftOutDocuments[];
 }
 

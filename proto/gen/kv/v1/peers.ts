@@ -26,7 +26,7 @@ export enum Origin {
 export interface HelloRequest {
   /** The caller, which the callee then greets too. Empty if the caller does not listen yet. */
   address: string;
-  /** The greeting must say `serves` only if a write has just succeeded. Release 0.8 ignores this. */
+  /** The greeting must say `serves` only if a write has just succeeded. */
   wantsProof?: boolean | undefined;
 }
 
@@ -40,7 +40,7 @@ export interface Greeting {
   nodeId: string;
   /** The cluster of its data directory. Empty if it has no data. */
   clusterId: string;
-  /** The directory has been one of several. A member without a generation dates from version 0.4. */
+  /** The directory has been one of several. A member without a generation has a directory of 0.4. */
   isMember: boolean;
   /** The member's address when it last ran, if that was another one. */
   formerAddress: string;
@@ -79,7 +79,7 @@ export interface Greeting {
   zooKeeperFailure?:
     | string
     | undefined;
-  /** No recent trial has shown that its ZooKeeper can run. Absent in 0.5, which makes no trials. */
+  /** No recent trial has shown that its ZooKeeper can run. */
   isUntried?:
     | boolean
     | undefined;
@@ -91,7 +91,7 @@ export interface Greeting {
   tlsStage?:
     | string
     | undefined;
-  /** Its ZooKeeper has the long time limits. Release 0.8 sends neither this nor the next field. */
+  /** Its ZooKeeper has the long time limits. */
   isPatient?:
     | boolean
     | undefined;
@@ -129,7 +129,7 @@ export interface Generation {
 export interface Participant {
   nodeId: string;
   address: string;
-  /** Only for a member of the ring whose zone has a name. Release 0.7 does not send it. */
+  /** Only for a member of the ring whose zone has a name. */
   zone?: string | undefined;
 }
 

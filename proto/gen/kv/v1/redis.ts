@@ -65,11 +65,11 @@ export interface RedisEvents {
   /** A large RedisEvent is encoded, and sent in parts, in consecutive messages. */
   part: Uint8Array;
   isLastPart: boolean;
-  /** The size of all its parts together. Older nodes leave it out. */
+  /** The size of all its parts together. */
   eventBytes?:
     | number
     | undefined;
-  /** The node's monotonic clock when it sent this message, for `RedisBatch.deadline_ms`. Older nodes leave it out. */
+  /** The node's monotonic clock when it sent this message, for `RedisBatch.deadline_ms`. */
   clockMs?: number | undefined;
 }
 
@@ -233,10 +233,7 @@ export interface RedisUnit {
     | boolean
     | undefined;
   /** If it is alone in its batch, it may run in slices for seconds. */
-  isLong?:
-    | boolean
-    | undefined;
-  /** From level 4 on. */
+  isLong?: boolean | undefined;
   replay?:
     | Replay
     | undefined;
@@ -252,18 +249,18 @@ export interface RedisUnit {
   renames?:
     | Renames
     | undefined;
-  /** From level 5 on, with `multi`: the calls are separate commands of a pipeline. It is "not done" instead of refused. */
+  /** With `multi`: the calls are separate commands of a pipeline. It is "not done" instead of refused. */
   isBundle?:
     | boolean
     | undefined;
   /**
-   * With `is_bundle`: the completion may have fewer replies than calls. It then has none if all are `+OK`, and otherwise
-   * one with the bytes of all, of which none is an error. Nodes of 0.5 ignore this, and return a reply for each call.
+   * Always set with `is_bundle`: the completion may have fewer replies than calls. It then has none if all are `+OK`,
+   * and otherwise one with the bytes of all, of which none is an error.
    */
   joinsReplies?:
     | boolean
     | undefined;
-  /** The front end reads `ScriptTrace.command_numbers`. */
+  /** Always set for scripts: the front end reads `ScriptTrace.command_numbers`. */
   numbersCalls?:
     | boolean
     | undefined;
@@ -275,7 +272,7 @@ export interface RedisUnit {
   shard?:
     | number
     | undefined;
-  /** Absent: searches have dialect 1, and follow Redis. Nodes of 0.7 ignore this. */
+  /** Absent: searches have dialect 1, and follow Redis. */
   searchDefaults?: SearchDefaults | undefined;
 }
 
@@ -285,7 +282,7 @@ export interface SearchDefaults {
   dialect: number;
   /** Outside scripts, searches follow Valkey's module instead of that of Redis. */
   followsValkey: boolean;
-  /** An operator has set the dialect, so it holds also where Valkey's default would. 0.8 neither sends nor reads this. */
+  /** An operator has set the dialect, so it holds also where Valkey's default would. */
   isDialectSet?: boolean | undefined;
 }
 
@@ -412,7 +409,7 @@ export interface Completion {
   blocked:
     | BlockedOn
     | undefined;
-  /** If the unit has asked for it. Absent if it has read too many keys, and from older nodes. */
+  /** If the unit has asked for it. Absent if it has read too many keys. */
   footprint?: Footprint | undefined;
 }
 

@@ -65,11 +65,11 @@ export interface RingNode {
   standIn: boolean;
   /** Nodes of one zone may fail together, such as those in one rack. Empty: the host of the address. */
   zone: string;
-  /** From level 5 on: why the node should own no slots although it is alive, such as "full-disk" or "slow-disk". */
+  /** Why the node should own no slots although it is alive, such as "full-disk" or "slow-disk". */
   unfit?:
     | string
     | undefined;
-  /** From level 7 on, with `stand_in`: the address of the data node whose label the standby holds. */
+  /** With `stand_in`: the address of the data node whose label the standby holds. */
   standsInFor?: string | undefined;
 }
 
@@ -179,11 +179,11 @@ export interface User {
   tokenHash: string;
   admin: boolean;
   rules: Rule[];
-  /** From level 4 on. Absent: the other fields imply it. Otherwise `admin` says whether it allows everything. */
+  /** Absent: the other fields imply it. Otherwise `admin` says whether it allows everything. */
   acl?:
     | Acl
     | undefined;
-  /** From level 5 on: the commands that show this user the whole server, separated by spaces, such as "sync client|list". */
+  /** The commands that show this user the whole server, separated by spaces, such as "sync client|list". */
   serverWide?: string | undefined;
 }
 
@@ -197,7 +197,7 @@ export interface Password {
 }
 
 export interface Passwords {
-  /** kv's own port asks for a password, even if none is known. */
+  /** The gRPC port asks for a password, even if none is known. */
   isRequired: boolean;
   /** Those that were given in clear. One that became a requirepass later comes later. */
   known: Password[];
@@ -216,7 +216,7 @@ export interface LoginHistory {
   /** Increases with each change. */
   version: number;
   /**
-   * From level 7 on: digests of the lines and logins that commands have taken away, separated by spaces. The latest
+   * Digests of the lines and logins that commands have taken away, separated by spaces. The latest
    * comes last, and the oldest are dropped.
    */
   superseded?: string | undefined;
@@ -228,7 +228,7 @@ export interface PastUser {
   line?:
     | string
     | undefined;
-  /** From level 7 on: the Unix time of the command that has last changed the user, or of the edit of its line. */
+  /** The Unix time of the command that has last changed the user, or of the edit of its line. */
   changedAtMs?: number | undefined;
 }
 
@@ -236,7 +236,7 @@ export interface RevokedPassword {
   hash: string;
   /** Otherwise the machines' files have replaced it. */
   isByCommand: boolean;
-  /** From level 7 on: the Unix time of that command. */
+  /** The Unix time of that command. */
   atMs?: number | undefined;
 }
 
@@ -285,41 +285,38 @@ export interface Ring {
   forced: ForcedOwner[];
   /** Sorted by name. Sent only to servers and admins. */
   users: User[];
-  /** The feature level that all servers support. A newer release writes new formats only once the level allows them. */
+  /** The ring level, which all servers support. A newer release writes new formats only once the level allows them. */
   level: number;
   /** After a restore: all later writes get versions above this. */
   versionsAbove: number;
-  /** From level 4 on. Absent: no limit, and no eviction. */
-  maxmemory?:
-    | Maxmemory
-    | undefined;
-  /** From level 4 on. */
+  /** Absent: no limit, and no eviction. */
+  maxmemory?: Maxmemory | undefined;
   following?:
     | Following
     | undefined;
-  /** From level 4 on: Redis' notify-keyspace-events, once CONFIG SET has changed it. */
+  /** Redis' notify-keyspace-events, once CONFIG SET has changed it. */
   keyspaceEvents?:
     | string
     | undefined;
-  /** From level 5 on. Absent: each machine goes by the password that it was started with. Sent as the users' hashes are. */
+  /** Absent: each machine goes by the password that it was started with. Sent as the users' hashes are. */
   passwords?:
     | Passwords
     | undefined;
-  /** From level 6 on. Absent: it is empty. Sent as the users' hashes are. */
+  /** Absent: it is empty. Sent as the users' hashes are. */
   loginHistory?:
     | LoginHistory
     | undefined;
-  /** From level 5 on, with `kv server --peers`: the machines that have left, the newest last. The oldest are dropped. */
+  /** With `kv server --peers`: the machines that have left, the newest last. The oldest are dropped. */
   departed: Departure[];
-  /** From level 5 on: the ID of the node that `kv admin keep-only` has kept. No other node can join. */
+  /** The ID of the node that `kv admin keep-only` has kept. No other node can join. */
   lastMember?:
     | string
     | undefined;
-  /** From level 7 on: the address of the node that owned slot 0 before the last change of its owner. */
+  /** The address of the node that owned slot 0 before the last change of its owner. */
   formerPrimary?:
     | string
     | undefined;
-  /** From level 5 on, once a master with an archive has been active. */
+  /** Present once a master with an archive has been active. */
   archiving?:
     | Archiving
     | undefined;
@@ -327,19 +324,19 @@ export interface Ring {
   loading?:
     | Loading
     | undefined;
-  /** From level 7 on: from the last rounds of `kv export --final` until the move is called off. */
+  /** From the last rounds of `kv export --final` until the move is called off. */
   finalExport?:
     | FinalExport
     | undefined;
-  /** From level 9 on: the Unix time at which an export into this cluster has last renewed its suspension of maxmemory. */
+  /** The Unix time at which an export into this cluster has last renewed its suspension of maxmemory. */
   maxmemorySuspendedAtMs?:
     | number
     | undefined;
-  /** From level 7 on: the number of Redis databases. Absent: 16. */
+  /** The number of Redis databases. Absent: 16. */
   databases?:
     | number
     | undefined;
-  /** From level 9 on: how far the cluster has turned TLS on. Absent: it has not begun. */
+  /** How far the cluster has turned TLS on. Absent: it has not begun. */
   tls?: TlsState | undefined;
 }
 
@@ -364,17 +361,17 @@ export interface Maxmemory {
     | boolean
     | undefined;
   /**
-   * From level 5 on: the limit that the user has set, if kv has raised it for loaded data. With `bytes` of 0, the load
+   * The limit that the user has set, if kv has raised it for loaded data. With `bytes` of 0, the load
    * is unfinished.
    */
   raisedFrom?:
     | number
     | undefined;
-  /** From level 6 on, with `--peers`: the directives that the cluster has last taken. */
+  /** With `--peers`: the directives that the cluster has last taken. */
   directives?:
     | string
     | undefined;
-  /** From level 7 on: the Unix time of the CONFIG SET that has made this the setting. */
+  /** The Unix time of the CONFIG SET that has made this the setting. */
   setAtMs?: number | undefined;
 }
 
@@ -415,7 +412,7 @@ export interface FinalExport {
   seal?:
     | number
     | undefined;
-  /** From level 8 on: the export has yet to say that the target has every write. */
+  /** The export has yet to say that the target has every write. */
   isUnfinished?: boolean | undefined;
 }
 

@@ -17,7 +17,7 @@ export interface SlotMessages {
   clock: number;
 }
 
-/** `from` and `to` are slots, or from ring level 4 on the holder numbers of large units: a slot plus a multiple of msn. */
+/** `from` and `to` are slots, or the holder numbers of large units: a slot plus a multiple of msn. */
 export interface SlotMessage {
   from: number;
   to: number;
@@ -172,7 +172,7 @@ export interface Fetch {
   isBrief?:
     | boolean
     | undefined;
-  /** Present if the sender only peeks at the key: its epoch, and a number for its attempt. From ring level 4 on. */
+  /** Present if the sender only peeks at the key: its epoch, and a number for its attempt. */
   reader?: Mark | undefined;
 }
 
@@ -197,7 +197,7 @@ export interface FetchedPeek {
   changedLsn: number;
 }
 
-/** To the node that owns `to`: are these keys of its slots still as they were read? From ring level 4 on. */
+/** To the node that owns `to`: are these keys of its slots still as they were read? */
 export interface PeekRequest {
   id: Mark | undefined;
   keys: PeekedKey[];
