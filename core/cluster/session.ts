@@ -151,7 +151,7 @@ export class SessionLoop {
     const { coordinator, world: { log } } = this.options;
     const session = await coordinator.open().catch((error) => {
       if (this.#failures === 0 && !(error instanceof NotAdmittedError)) {
-        log("warn", "the coordinator is unreachable; retrying", { error: messageOf(error) });
+        log("warn", "cannot open a session at the coordinator; retrying", { error: messageOf(error) });
       }
       throw error;
     });

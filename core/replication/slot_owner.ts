@@ -471,7 +471,7 @@ export class SlotOwner implements Owner {
 
   /** The LSN that the next write gets. After a restore it skips ahead. */
   get nextWriteLsn(): number {
-    return lsnOfWrite(this.lastLsn, this.#versionsAbove, this.#ringLevel);
+    return lsnOfWrite(this.lastLsn, this.#versionsAbove);
   }
 
   get committedLsn(): number {

@@ -1,6 +1,5 @@
 /** What all servers know of the archive: that there is one, whether a final mark has sealed the cluster, and its health. */
 
-import { supports } from "./features.ts";
 import type { Ring } from "./ring.ts";
 import { sealOf } from "./seal.ts";
 import type { ArchiveStatus } from "../../proto/gen/kv/v1/kv.ts";
@@ -37,9 +36,6 @@ export type ArchivingChange = "announce" | "seal" | "reopen";
  * nothing.
  */
 export function withArchiving(ring: Ring, change: ArchivingChange): Ring | string {
-  if (!supports(ring, "termHistory")) {
-    return "an archive needs every server to run this version: finish the upgrade (see kv status)";
-  }
   const before = ring.archiving?.seal;
   const seal = change === "announce" ? before : change === "seal" ? sealOf(ring) ?? ring.version : undefined;
   if (ring.archiving !== undefined && seal === before) return ring;

@@ -4,7 +4,6 @@
  */
 
 import { DATABASES_MAX, LOW_DATABASES } from "../platform/spaces.ts";
-import { supports } from "./features.ts";
 import type { Ring } from "./ring.ts";
 
 /** The number of databases that the cluster has. */
@@ -17,9 +16,9 @@ export function databasesFor(directive: number): number {
   return Math.min(directive, DATABASES_MAX);
 }
 
-/** The ring with this many databases. Undefined if it has enough, or if its level does not allow more yet. */
+/** The ring with this many databases. Undefined if it has enough. */
 export function withDatabases(ring: Ring, wanted: number): Ring | undefined {
-  if (!supports(ring, "wideTags") || wanted <= databasesOf(ring)) return undefined;
+  if (wanted <= databasesOf(ring)) return undefined;
   return { ...ring, databases: wanted };
 }
 

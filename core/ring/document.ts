@@ -2,7 +2,8 @@
 
 import { KvError, messageOf } from "../platform/errors.ts";
 import { PROMISE_MS_MIN } from "../platform/limits.ts";
-import { FEATURES, LEVEL } from "./features.ts";
+import { LEVEL } from "./features.ts";
+import { raised } from "./old_levels.ts";
 import {
   asMember,
   checkSettings,
@@ -58,7 +59,7 @@ let lastRead: { readonly text: string; readonly ring: Ring } | undefined;
 
 /**
  * The inverse of {@link ringToJson}. It refuses unknown fields, so that an older version cannot drop those of a
- * newer one.
+ * newer one. A ring below the oldest level is {@link raised}.
  *
  * @throws KvError `invalid`
  */
@@ -89,11 +90,6 @@ function parseRing(text: string): Ring {
   } catch (error) {
     return refuse(`not a ring document: ${messageOf(error)}`);
   }
-  if (isContainer(parsed) && Object.hasOwn(parsed, "version") && !Object.hasOwn(parsed, "copies")) {
-    refuse(
-      "it has the format of release 0fc5017. Stop all servers of that release and restart this one, which migrates it",
-    );
-  }
   if (message.level > LEVEL) {
     refuse(
       `the cluster has level ${message.level}, and this version of kv knows ${LEVEL}: start a newer one`,
@@ -103,7 +99,7 @@ function parseRing(text: string): Ring {
   if (strange !== undefined) {
     refuse(`${strange} is not known or has a wrong type; was it written by another version of kv?`);
   }
-  return ringFromMessage(message);
+  return ringFromMessage(raised(message));
 }
 
 /** Converts the ring to its protobuf message. Adjacent slots with the same state become one run. */
@@ -301,7 +297,7 @@ function isContainer(value: unknown): value is Record<string, unknown> {
 export function checkRing(ring: Ring): void {
   checkSettings(ring.settings);
   checkCount(ring.version, 1, "version");
-  checkCount(ring.level, ring.settings.hash === "crc16" ? FEATURES.shards.level : 1, "level");
+  checkCount(ring.level, 1, "level");
   checkCount(ring.versionsAbove ?? 0, 0, "versionsAbove");
   for (const name of ["clusterId", "writer", "nonce"] as const) {
     if (ring[name] === "") refuse(`${name} is empty`);

@@ -6,9 +6,9 @@
 /** The lowest ring level at which servers run. A stored ring below it is raised at a start. */
 export const OLDEST_LEVEL = 9;
 /** The highest ring level that this version supports. */
-export const LEVEL = 9;
+export const LEVEL = 10;
 /** The level that a cluster reaches by itself, once all its nodes support it. */
-export const AUTOMATIC_LEVEL = 9;
+export const AUTOMATIC_LEVEL = 10;
 
 /** Each feature's level, and the release that brought it. Rings store their level, so a released row never changes. */
 export const FEATURES = {

@@ -1,6 +1,5 @@
 /** Whether the cluster is a replica of a Redis. It is in the ring, since every owner acts on it. */
 
-import { supports } from "./features.ts";
 import { limitThatFits, raisedTo, withMaxmemory } from "./maxmemory.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Ring } from "./ring.ts";
@@ -17,9 +16,6 @@ export function withFollowing(
   { following, replaces, usedBytes }: SetFollowingRequest,
 ): Ring | string | KvError {
   const before = ring.following;
-  if (!supports(ring, "largeValues")) {
-    return "following a Redis needs every server to run this version: finish the upgrade (see kv status)";
-  }
   if (following?.writer === "") return "the writer has no ID";
   if (following?.writer === before?.writer) return ring;
   if (replaces !== (before?.writer ?? "")) {

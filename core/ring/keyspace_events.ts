@@ -1,6 +1,5 @@
 /** Redis' `notify-keyspace-events`. CONFIG SET puts it into the ring, for all front ends. */
 
-import { supports } from "./features.ts";
 import type { Ring } from "./ring.ts";
 
 /** The classes of keyspace notifications that the letter `A` stands for. */
@@ -26,9 +25,6 @@ export function eventsText(classes: string): string {
 /** Returns the ring with this value of `notify-keyspace-events`, or a message if the change is refused. */
 export function withKeyspaceEvents(ring: Ring, classes: string): Ring | string {
   if (!isEventClasses(classes)) return `the classes of notifications must be among A${LETTERS}`;
-  if (!supports(ring, "largeValues")) {
-    return "not every server runs this version: finish the upgrade (see kv status)";
-  }
   const keyspaceEvents = lettersOf(classes);
   return keyspaceEvents === ring.keyspaceEvents ? ring : { ...ring, keyspaceEvents };
 }

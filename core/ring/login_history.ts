@@ -3,7 +3,6 @@
  * Without it, a user who was deleted would look like one that an old file has newly declared.
  */
 
-import { supports } from "./features.ts";
 import type { Ring } from "./ring.ts";
 import type { LoginHistory, PastUser, RevokedPassword, SavedLogins } from "../../proto/gen/kv/v1/ring.ts";
 
@@ -24,9 +23,9 @@ const EMPTY: LoginHistory = { users: [], revoked: [], isPartial: false, isRestor
 /** The login history of a cluster or an archive from a release that kept none. */
 export const UNKNOWN_HISTORY: LoginHistory = { ...EMPTY, isPartial: true };
 
-/** The ring's login history, or {@link UNKNOWN_HISTORY} if its level is too low to have one. */
+/** The ring's login history, which is empty until a login changes. */
 export function historyOf(ring: Ring): LoginHistory {
-  return supports(ring, "loginHistory") ? ring.loginHistory ?? EMPTY : UNKNOWN_HISTORY;
+  return ring.loginHistory ?? EMPTY;
 }
 
 /** What the archive stores beside the users. */
@@ -65,7 +64,6 @@ export interface LoginEvents {
  * change itself. Returns the same ring if there is nothing to record.
  */
 export function remembering(ring: Ring, events: LoginEvents): Ring {
-  if (!supports(ring, "loginHistory")) return ring;
   const before = historyOf(ring);
   const { users, isCut } = pastUsers(ring, before, events);
   const revoked = [...before.revoked, ...events.revoked]

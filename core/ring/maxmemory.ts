@@ -1,6 +1,5 @@
 /** Redis' `maxmemory` and its policy. They are in the ring, since they hold for the whole cluster. */
 
-import { supports } from "./features.ts";
 import type { Ring } from "./ring.ts";
 import { size } from "../platform/quantities.ts";
 import type { SetMaxmemoryRequest } from "../../proto/gen/kv/v1/admin.ts";
@@ -41,15 +40,11 @@ export function withMaxmemory(ring: Ring, change: SetMaxmemoryRequest): Ring | s
   const before = ring.maxmemory ?? NO_MAXMEMORY;
   const { bytes = before.bytes, policy = before.policy, isConfigured = before.isConfigured } = change;
   if (!POLICIES.has(policy)) return `the policy must be one of ${[...POLICIES.keys()].join(", ")}`;
-  const raised = change.bytes === undefined ? before.raisedFrom : change.raisedFrom;
-  const raisedFrom = supports(ring, "raisedMaxmemory") ? raised : undefined;
+  const raisedFrom = change.bytes === undefined ? before.raisedFrom : change.raisedFrom;
   const isSameLimit = bytes === before.bytes && raisedFrom === before.raisedFrom;
-  const taken = change.isConfigured === undefined ? before.directives : change.directives;
-  const directives = supports(ring, "loginHistory") ? taken : undefined;
+  const directives = change.isConfigured === undefined ? before.directives : change.directives;
   const isSameOrigin = !isConfigured === !before.isConfigured && directives === before.directives;
   if (isSameLimit && policy === before.policy && isSameOrigin) return ring;
-  if (!supports(ring, "largeValues")) return needsUpgrade("maxmemory");
-  if (!supports(ring, "lrmPolicies") && !countsReads(policy)) return needsUpgrade(`the policy ${policy}`);
   return { ...ring, maxmemory: { bytes, policy, isConfigured, raisedFrom, ...directives && { directives } } };
 }
 
@@ -60,7 +55,7 @@ export function withMaxmemory(ring: Ring, change: SetMaxmemoryRequest): Ring | s
 export function withMaxmemoryAt(ring: Ring, change: SetMaxmemoryRequest, nowMs: number): Ring | string {
   if (change.isSuspended !== undefined) return withSuspension(ring, change.isSuspended, nowMs);
   const after = withMaxmemory(ring, change);
-  if (typeof after === "string" || after === ring || !supports(ring, "changeTimes")) return after;
+  if (typeof after === "string" || after === ring) return after;
   const isByCommand = change.isConfigured === undefined && change.raisedFrom === undefined;
   return isByCommand ? { ...after, maxmemory: { ...after.maxmemory!, setAtMs: Math.floor(nowMs) } } : after;
 }
@@ -75,12 +70,7 @@ export function withSuspension(ring: Ring, isSuspended: boolean, nowMs: number):
   if (!isSuspended || !ring.maxmemory?.bytes) {
     return ring.maxmemorySuspendedAtMs === undefined ? ring : { ...ring, maxmemorySuspendedAtMs: undefined };
   }
-  if (!supports(ring, "maxmemorySuspension")) return needsUpgrade("suspending maxmemory");
   return { ...ring, maxmemorySuspendedAtMs: Math.floor(nowMs) };
-}
-
-function needsUpgrade(what: string): string {
-  return `${what} needs every server to run this version: finish the upgrade (see kv status)`;
 }
 
 /** Whether a read counts as a use of its key. A write always does. */

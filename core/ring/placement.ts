@@ -7,7 +7,6 @@ import { hasRanges, SINGLE_SLOT } from "../platform/limits.ts";
 import { known } from "../platform/assert.ts";
 import { bytesFromText } from "../platform/bytes.ts";
 import { evenFollowers } from "./even_replicas.ts";
-import { supports } from "./features.ts";
 import { fnv1a32 } from "./keys.ts";
 import {
   asMember,
@@ -41,8 +40,8 @@ export interface Placement {
 export function placementOf(ring: Ring): Placement {
   let placement = placements.get(ring);
   if (placement !== undefined) return placement;
-  const { settings, level, nodes, standbys, assigned, copies } = ring;
-  const cacheKey = JSON.stringify([settings, level, nodes, standbys, assigned, copies]);
+  const { settings, nodes, standbys, assigned, copies } = ring;
+  const cacheKey = JSON.stringify([settings, nodes, standbys, assigned, copies]);
   placement = cacheKey === last?.cacheKey ? last.placement : computePlacement(ring);
   // Where no owner is wanted, the followers depend on the current owner, which the cache key omits.
   if (!placement.wanted.includes(undefined)) last = { cacheKey, placement };
@@ -102,7 +101,7 @@ function computePlacement(ring: Ring): Placement {
     return freshZonesFirst(free, owner, zones).slice(0, ring.copies - 1);
   });
   // The nearest-label rule gives unequal shares by design.
-  const isEven = supports(ring, "evenReplicas") && (settings.hash === "crc16" || assigned.length > 0);
+  const isEven = settings.hash === "crc16" || assigned.length > 0;
   return { wanted, copies: isEven ? evenFollowers(ring, wanted.map((node) => node?.ref), copies) : copies };
 }
 

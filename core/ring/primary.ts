@@ -3,7 +3,6 @@
  * placement: the owner then hands the slot over as in any other move, so no request fails.
  */
 
-import { supports } from "./features.ts";
 import { keptEven, placementOf, rebalanced, takesOnlyStandbys, withLabelAt } from "./placement.ts";
 import { membersOf, NO_LABEL, type NodeRef, type Ring, type RingNode, sameRef } from "./ring.ts";
 import { SINGLE_SLOT } from "../platform/limits.ts";
@@ -17,7 +16,7 @@ export function primaryOf(ring: Ring): RingNode | undefined {
 export function withFormerPrimary(before: Ring, next: Ring): Ring {
   const former = primaryOf(before)?.address;
   const hasChanged = former !== undefined && former !== primaryOf(next)?.address;
-  return hasChanged && supports(next, "formerPrimary") ? { ...next, formerPrimary: former } : next;
+  return hasChanged ? { ...next, formerPrimary: former } : next;
 }
 
 /** The node that is about to become the primary; undefined if no switch is in progress. */

@@ -12,7 +12,7 @@ import {
 } from "../platform/limits.ts";
 import type { LoginHistory, Passwords, TlsState, User } from "../../proto/gen/kv/v1/ring.ts";
 import type { Archiving, FinalExport, Following, Loading, Maxmemory } from "../../proto/gen/kv/v1/ring.ts";
-import { AUTOMATIC_LEVEL, type RingLevel, supports } from "./features.ts";
+import { AUTOMATIC_LEVEL } from "./features.ts";
 
 export interface Ring {
   /** The ring's version, which increases with every write. */
@@ -195,10 +195,9 @@ export const RAISED_VERSION_MAX = 2 ** 52;
  * The LSN of the write that follows `lastLsn`. To get above `versionsAbove` it skips at least SKIPPED_LSNS, and a multiple
  * of a fixed step, so that a replica can still tell a skip from a missing record.
  */
-export function lsnOfWrite(lastLsn: number, versionsAbove: number, ring: RingLevel): number {
+export function lsnOfWrite(lastLsn: number, versionsAbove: number): number {
   if (lastLsn >= versionsAbove) return lastLsn + 1;
-  const step = supports(ring, "fineLsnSkips") ? SKIP_STEP : SKIPPED_LSNS;
-  return lastLsn + 1 + Math.max(SKIPPED_LSNS, Math.ceil((versionsAbove - lastLsn) / step) * step);
+  return lastLsn + 1 + Math.max(SKIPPED_LSNS, Math.ceil((versionsAbove - lastLsn) / SKIP_STEP) * SKIP_STEP);
 }
 
 /**

@@ -3,7 +3,6 @@
  * need it, and it lasts until both have ended.
  */
 
-import { supports } from "./features.ts";
 import type { Ring } from "./ring.ts";
 import { KvError, READ_ONLY } from "../platform/errors.ts";
 import type { FinalExportRequest } from "../../proto/gen/kv/v1/admin.ts";
@@ -44,20 +43,14 @@ export function alreadySealed(target: string): string {
  */
 export function withFinalExport(
   ring: Ring,
-  { step, exporter, target, willFinish }: FinalExportRequest,
+  { step, exporter, target }: FinalExportRequest,
 ): Ring | string {
   const { finalExport } = ring;
   const isOwn = finalExport?.exporter === exporter;
   switch (step) {
     case "begin":
       if (finalExport !== undefined) return isOwn ? ring : alreadySealed(finalExport.target);
-      if (!supports(ring, "finalExport")) {
-        return "a final export needs every server to run this version: finish the upgrade (see kv status)";
-      }
       if (!EXPORTER.test(exporter) || !TARGET.test(target)) return "the exporter or the target is not valid";
-      if (!willFinish || !supports(ring, "finishedExport")) {
-        return { ...ring, finalExport: { exporter, target } };
-      }
       return { ...ring, finalExport: { exporter, target, isUnfinished: true } };
     case "seal":
       if (finalExport === undefined || !isOwn) return CALLED_OFF;

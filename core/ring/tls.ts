@@ -1,6 +1,5 @@
 /** The ring's record of how far a cluster has turned TLS on, and the rules by which that advances. */
 
-import { supports } from "./features.ts";
 import { isBlank, type Ring } from "./ring.ts";
 import { isTlsStage, type TlsMode, type TlsStage, type TlsUse } from "../tls/transition.ts";
 
@@ -18,13 +17,11 @@ export function tlsStageOf({ tls }: Pick<Ring, "tls">): TlsStage | undefined {
 }
 
 /**
- * Tells a process in its transition what the ring says. A ring without a stage is that of a cluster without TLS. But
- * without `tlsStages` a cluster with TLS has no stage either, so such a ring admits nobody without TLS. A blank one says
- * nothing, since a master writes it when the coordinator has lost its data.
+ * Tells a process in its transition what the ring says. A ring without a stage is that of a cluster without TLS.
+ * A blank one says nothing, since a master writes it when the coordinator has lost its data.
  */
 export function followTlsStage(certificates: TlsUse | undefined, ring: Ring): void {
-  const implied = supports(ring, "tlsStages") ? "transition" : "only";
-  const stage = tlsStageOf(ring) ?? (isBlank(ring) ? undefined : implied);
+  const stage = tlsStageOf(ring) ?? (isBlank(ring) ? undefined : "transition");
   if (stage !== undefined) certificates?.transition?.advanceTo(stage);
 }
 
@@ -50,7 +47,6 @@ export function nextTlsStage(
 
 /** Returns the ring at another stage, or a message if the change is refused. */
 export function withTlsStage(ring: Ring, { from, to }: TlsChange): Ring | string {
-  if (!supports(ring, "tlsStages")) return UNFINISHED_UPGRADE;
   const present = tlsStageOf(ring);
   if (present === to) return ring;
   if (present !== from) return "the stage of TLS has just changed: try again";

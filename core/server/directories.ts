@@ -7,17 +7,16 @@ import { pathsBelow } from "../cluster/registry.ts";
 import { readSavedRing } from "../cluster/rings.ts";
 import type { Coordinator } from "../coordination/coordinator.ts";
 import { checkDiskSpace, Migration } from "../upgrade/directory.ts";
+import { untilPossible } from "../upgrade/older_servers.ts";
 import { translateRing, withMigratedRing } from "../upgrade/ring.ts";
 import { checkMembership, type Identity, readIdentity } from "../node/directory.ts";
 import { known } from "../platform/assert.ts";
 import type { Config } from "../platform/config.ts";
-import { messageOf, quietly } from "../platform/errors.ts";
+import { quietly } from "../platform/errors.ts";
 import type { World } from "../platform/ports.ts";
 import { ringFromJson } from "../ring/document.ts";
 import { seemsLost } from "../ring/other_cluster.ts";
 import { checkSameSettings, clusterSettingsOf, type Ring } from "../ring/ring.ts";
-
-const RETRY_MS = 300;
 
 type Ports = Pick<World, "clock" | "disk" | "log" | "random">;
 
@@ -57,7 +56,7 @@ export class Directories implements Disposable {
   }
 
   /**
-   * Checks the data directories against the coordinator's ring, and migrates those of an old format. A migration cannot
+   * Checks the data directories against the coordinator's ring, and migrates whatever has an old format. That cannot
    * be undone, so it waits for the coordinator, and for the servers of the old release to stop. Without a migration, an
    * unreachable coordinator is no obstacle.
    *
@@ -68,11 +67,12 @@ export class Directories implements Disposable {
     const { root } = this.config;
     const isMigrating = this.#migrations.length > 0;
     const read = (): Promise<Found | undefined> => readCluster(coordinator, root);
-    const found = await (isMigrating ? this.#retry(read) : read().catch(() => undefined));
+    const found = await (isMigrating ? untilPossible(this.ports, read) : read().catch(() => undefined));
     const mayWait = ifLost === "wait" && !isMigrating;
     if (found !== undefined) this.checkRing(found.ring, (path) => mayWait && this.#seemsLost(path, found));
-    if (!isMigrating) return;
-    const session = await this.#retry(() => withMigratedRing(coordinator, root, this.ports.log).open());
+    if (!isMigrating && !found?.isOld) return;
+    const migrating = withMigratedRing(coordinator, root, this.ports.log);
+    const session = await untilPossible(this.ports, () => migrating.open());
     await session.close();
     for (const migration of this.#migrations) await migration.run();
     this[Symbol.dispose]();
@@ -98,18 +98,6 @@ export class Directories implements Disposable {
     checkMembership(identity, path, settings, undefined);
     this.#identities.set(path, identity);
   }
-
-  async #retry<T>(attempt: () => Promise<T>): Promise<T> {
-    for (let logged = "";; await this.ports.clock.sleep(RETRY_MS)) {
-      try {
-        return await attempt();
-      } catch (error) {
-        const reason = messageOf(error);
-        if (reason !== logged) this.ports.log("warn", "the migration is waiting", { reason });
-        logged = reason;
-      }
-    }
-  }
 }
 
 /** Parses a ring document of today's form, or of the one that is migrated. Throws KvError `invalid`. */
@@ -120,6 +108,8 @@ export function parseRing(text: string): Ring {
 /** The cluster that a coordinator has. */
 interface Found {
   readonly ring: Ring;
+  /** Whether the stored ring has yet to be migrated. */
+  readonly isOld: boolean;
   /** The addresses of the registered masters. */
   readonly masters: readonly string[];
 }
@@ -133,6 +123,7 @@ async function readCluster(coordinator: Coordinator, root: string): Promise<Foun
   const session = await coordinator.open();
   const reads = Promise.all([session.get(paths.ring), session.children(paths.masters).catch(() => [])]);
   const [stored, masters] = await reads.finally(() => session.close());
-  const ring = stored && quietly(() => parseRing(stored.data));
-  return ring && { ring, masters };
+  if (stored === undefined) return undefined;
+  const ring = quietly(() => parseRing(stored.data));
+  return ring && { ring, isOld: translateRing(stored.data) !== undefined, masters };
 }

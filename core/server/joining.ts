@@ -17,6 +17,8 @@ import { KvError } from "../platform/errors.ts";
 import type { Address } from "../platform/ports.ts";
 import { SETTINGS } from "../platform/settings.ts";
 import type { TlsWorld } from "../tls/transition.ts";
+import { refuseOlderServers, untilPossible } from "../upgrade/older_servers.ts";
+import { withMigratedRing } from "../upgrade/ring.ts";
 
 interface JoinOptions {
   readonly world: TlsWorld;
@@ -62,7 +64,8 @@ export async function joinPeers(options: PeersOptions, started: Started): Promis
     retired: () => started.fail(new DrainedError(directory)),
   });
   started.add(() => peer.stop(started.gracefulStop));
-  await peer.check();
+  const listed = options.listedVoters.map(({ address }) => address);
+  await Promise.all([peer.check(), untilPossible(world, () => refuseOlderServers(world.transport, listed))]);
   return { coordinator: peer.coordinator, peer, rotateSecret: (...args) => peer.rotateSecret(...args) };
 }
 
@@ -71,7 +74,8 @@ export async function joinEnsemble(options: EnsembleOptions, started: Started): 
   const { world, config, directory, credentials: { secrets, rings }, coordinator, peers } = options;
   const files = new MemberFiles(world.disk, directory);
   secrets.keepIn(world.disk, directory, files.isMember());
-  const shared = new SharedSecret({ ...world, coordinator, root: config.root, secrets, rings });
+  const migrating = withMigratedRing(coordinator, config.root, world.log);
+  const shared = new SharedSecret({ ...world, coordinator: migrating, root: config.root, secrets, rings });
   started.add(() => shared.stop());
   void shared.run();
   const coordination = { coordinator, rotateSecret: () => shared.rotate() };

@@ -20,6 +20,7 @@ import type { Config } from "../platform/config.ts";
 import type { Address, Clock, Disk, World } from "../platform/ports.ts";
 import type { SetMaxmemoryRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type { Announcement, Launch } from "../../proto/gen/kv/v1/kv.ts";
+import { withMigratedRing } from "../upgrade/ring.ts";
 
 /** How long one attempt to renew the machines' secret may take. */
 const RENEWAL_MS = 60_000;
@@ -153,10 +154,12 @@ export class Server<W extends World> {
       await monitor.open();
       started.add(() => monitor.close());
     }
-    const coordination = await machine.coordinate(started);
-    const { coordinator, peer } = coordination;
+    const joined = await machine.coordinate(started);
+    const { peer } = joined;
     const hasOutsideCoordinator = !isAlone && peer === undefined;
-    await directories.join(coordinator, hasOutsideCoordinator ? "wait" : "refuse");
+    await directories.join(joined.coordinator, hasOutsideCoordinator ? "wait" : "refuse");
+    const coordinator = withMigratedRing(joined.coordinator, config.root, world.log);
+    const coordination = { ...joined, coordinator };
     if (directories.areNew && peer === undefined) {
       await foundUnlessPresent({
         config,

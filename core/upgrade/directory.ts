@@ -7,7 +7,7 @@ import { MANIFEST_NAME } from "../storage/checkpoint.ts";
 import { dataRecordBytes } from "../storage/entries/data_record.ts";
 import { decodeIdentity, type Identity, IDENTITY_NAME, lockDirectory } from "../storage/identity.ts";
 import { CorruptionError, decodeOldManifest, type OldManifest } from "./manifest.ts";
-import { RELEASE, translateRing } from "./ring.ts";
+import { translateRing } from "./ring.ts";
 import { OldState } from "./shards.ts";
 import { NewFiles } from "./writer.ts";
 
@@ -86,7 +86,7 @@ export class Migration implements Disposable {
       disk.remove(`${directory}/${MANIFEST_NAME}`);
       return await disk.syncDirectory(directory);
     }
-    log("info", `migrating the data directory of release ${RELEASE}`, { directory });
+    log("info", `migrating the data directory of release 0.1`, { directory });
     const files = new NewFiles(disk, old);
     try {
       const manifest = await files.write();
@@ -97,7 +97,7 @@ export class Migration implements Disposable {
       if (manifestIn(disk, directory) !== undefined) files.remove();
       throw diskFull(directory, this.bytesNeeded);
     }
-    log("warn", "the data directory is migrated; release 0fc5017 can no longer open it", {
+    log("warn", "the data directory is migrated; release 0.1 can no longer open it", {
       directory,
       keys: files.keys,
     });
@@ -160,13 +160,13 @@ function lockAsOldRelease(disk: Disk, directory: string, locks: DisposableStack)
     locks.defer(disk.lock(path, () => {}));
   } catch (error) {
     if (!(error instanceof DiskError && error.fault === "locked")) throw error;
-    const message = `a server of release ${RELEASE} still uses the directory ${directory}; stop it first`;
+    const message = `a server of release 0.1 still uses the directory ${directory}; stop it first`;
     throw new KvError("refused", message, {}, { cause: error });
   }
 }
 
 function corrupt(directory: string, what: string, wayOut: string): KvError {
-  const problem = `the directory ${directory} of release ${RELEASE} is corrupt and cannot be migrated`;
+  const problem = `the directory ${directory} of release 0.1 is corrupt and cannot be migrated`;
   return new KvError("damaged", `${problem}: ${what}. Nothing in it was changed. ${wayOut}`);
 }
 

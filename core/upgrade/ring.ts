@@ -1,25 +1,22 @@
-/** Migrates the ring of release 0.1, which has `replicas` where today's has `copies`. */
+/** Migrates a stored ring that is below the oldest level at which servers run. */
 
 import { pathsBelow } from "../cluster/registry.ts";
 import { type Coordinator, hasFault, type Session } from "../coordination/coordinator.ts";
-import { KvError } from "../platform/errors.ts";
 import type { Log } from "../platform/ports.ts";
 import { ringFromJson, ringToJson } from "../ring/document.ts";
-
-/** The release that wrote format 2. */
-/** The name of release 0.1 in messages. It reports no version, so its users know it by its commit. */
-export const RELEASE = "0fc5017";
+import { OLDEST_LEVEL } from "../ring/features.ts";
+import { olderServersError } from "./older_servers.ts";
 
 /**
- * Converts a ring of the old release to today's form, or returns undefined if the text is not one. Its version and
- * nonce stay, so the rings that nodes have saved are of the same history.
+ * Converts an old ring document to today's form, or returns undefined if the text is not one. Its version and nonce
+ * stay, so the rings that nodes have saved are of the same history.
  */
 export function translateRing(text: string): string | undefined {
   try {
     const { replicas = 0, ...ring } = JSON.parse(text);
-    if (Object.hasOwn(ring, "copies") || !Number.isSafeInteger(replicas)) return undefined;
-    // `replicas` counted standbys, and 0 meant all of them.
-    const copies = 1 + (replicas > 0 ? replicas : ring.standbys?.length ?? 0);
+    if (ring.level >= OLDEST_LEVEL || !Number.isSafeInteger(replicas)) return undefined;
+    // Release 0.1 has `replicas` in place of `copies`. It counted standbys, and 0 meant all of them.
+    const copies = ring.copies ?? 1 + (replicas > 0 ? replicas : ring.standbys?.length ?? 0);
     return ringToJson(ringFromJson(JSON.stringify({ ...ring, copies })));
   } catch {
     return undefined;
@@ -27,8 +24,8 @@ export function translateRing(text: string): string | undefined {
 }
 
 /**
- * A coordinator whose sessions never see an old ring: `open` migrates it first. While servers of the old release are
- * registered, `open` rejects with KvError `unavailable`, because the two releases cannot replicate to each other.
+ * A coordinator whose sessions never see an old ring: `open` migrates it first. While servers of the old ring are
+ * registered, `open` rejects with KvError `unavailable`, because they would acknowledge records that they cannot apply.
  */
 export function withMigratedRing(coordinator: Coordinator, root: string, log: Log): Coordinator {
   return {
@@ -63,12 +60,8 @@ async function migrateRing(session: Session, root: string, log: Log): Promise<vo
     if (hasFault(error, "bad-version")) return await migrateRing(session, root, log);
     throw error;
   }
-  if (running.length === 0) return log("info", `the ring of release ${RELEASE} is migrated`);
-  throw new KvError(
-    "unavailable",
-    `servers of release ${RELEASE} are still registered (${running.join(", ")}). ` +
-      "Stop all of them; the migration then begins by itself",
-  );
+  if (running.length > 0) throw olderServersError(running);
+  log("info", "the stored ring is migrated", { level: OLDEST_LEVEL });
 }
 
 async function childrenOf(session: Session, path: string): Promise<string[]> {

@@ -48,7 +48,7 @@ Deno.test(
       503,
       "it cannot tell yet whether a token is wrong",
     );
-    await processes[0]!.errorLine(/the coordinator is unreachable/);
+    await processes[0]!.errorLine(/cannot open a session at the coordinator/);
     zooKeeper.use(machine.startZooKeeper());
     for (const unit of units) await becomes(unit, "/readyz", 200);
 

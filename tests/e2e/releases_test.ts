@@ -75,7 +75,7 @@ Deno.test("kv up of 0.1", async (t) => {
     const copy = `${temp.path}/corrupt`;
     cpSync(directory, copy, { recursive: true });
     Deno.removeSync(`${copy}/sb2/log`, { recursive: true });
-    await assertRefused(upOn(copy), copy, /corrupt\/sb2 of release \w+ is corrupt.*sb2\/log/);
+    await assertRefused(upOn(copy), copy, /corrupt\/sb2 of release 0\.1 is corrupt.*sb2\/log/);
   });
 
   await t.step("killed during its migration, it has all keys and versions at the next start", async () => {
@@ -131,7 +131,7 @@ Deno.test("servers of 0.1 on ZooKeeper, after a failover", needs("zookeeper"), a
   await t.step("they are migrated when the last old server has stopped", async () => {
     const before = filesIn(nodes);
     const data2 = start("data", "data2");
-    await data2.errorLine(/the migration is waiting.*still registered \(127.0.0.1:1\)/);
+    await data2.errorLine(/the migration is waiting.*still run \(127.0.0.1:1\)/);
     assertEquals(filesIn(nodes), before);
     await oldMaster.close();
     const master = running.use(new KvProcess(["master", "--replicas", "1", ...common]));

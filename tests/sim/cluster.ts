@@ -135,7 +135,7 @@ export class Cluster {
     if (onTrace !== undefined) this.rings.onWrite((ring, before) => this.#traceRing(ring, before));
     this.invariants = this.#invariants();
     const nodeOf = (id: string) => this.invariants.liveNode(id)?.node;
-    this.#levels = plan.upgrade && new Levels(this.rings, () => this.scheduler.nowMs, nodeOf, violated);
+    this.#levels = plan.upgrade && new Levels(this.rings, nodeOf, violated);
     this.scheduler.afterStep = (process) => this.#look(process);
     this.scheduler.onError = (error, { process, label }) =>
       error instanceof PowerFailed || this.violated(
@@ -188,7 +188,7 @@ export class Cluster {
       frontEnds: addresses,
       nowMs: () => this.scheduler.nowMs,
       mayHaveLost: () => this.mayHaveLost,
-      wasLacking: (feature, sinceMs) => this.#levels?.wasLacking(feature, sinceMs) ?? false,
+
       count: (what) => this.count(what),
     };
   }
@@ -551,7 +551,7 @@ export class Cluster {
     const isNew = !this.#ids.has(machine) && !machine.borrows && live.node.replica(0) !== undefined;
     if (isNew) this.#ids.set(machine, live.node.self.id);
     this.invariants.look(live);
-    this.#levels?.look(live, machine.program!.ring);
+
     if (this.transactions === undefined) return;
     for (const shared of this.delegations.sharedKeys(machine.program!)) this.violated(shared);
   }

@@ -33,8 +33,7 @@
  * 21  No tracked read stays stale. (transactions/caching.ts)
  * 22  f holds a read lease => f's log reaches through A, and f is in E(n) whenever n commits in an epoch >= H(f).
  *     (readers.ts)
- * 23  The ring's level never falls, and rises only to what all members announce. No ring, record or lease needs a
- *     higher level. (levels.ts)
+ * 23  The ring's level never falls, and rises only to what all members announce. (levels.ts)
  */
 
 import { Copy } from "./invariants/copy.ts";

@@ -1,9 +1,9 @@
 /**
- * A rolling upgrade within a run. The servers begin as those of an older release: they run today's code, but announce
+ * A rolling upgrade within a run. The servers begin as those of the previous release: they run today's code, but announce
  * a lower ring level. They restart one at a time as this release, and the master then raises the level.
  */
 
-import { FEATURES, LEVEL } from "../../core/ring/features.ts";
+import { LEVEL, OLDEST_LEVEL } from "../../core/ring/features.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Machine, Program } from "./machine.ts";
 import { drawProfile, isScripted, type Plan } from "./plan.ts";
@@ -11,10 +11,6 @@ import type { SeededRandom } from "./world/random.ts";
 
 /** Of the seeds whose profile allows an upgrade. That is a fifth of all seeds. */
 const UPGRADE_SHARE = 0.25;
-/** Of those, this share begins at the level of the last release. */
-const LAST_RELEASE_SHARE = 0.2;
-/** The oldest level from which a cluster upgrades one machine at a time. */
-const OLDEST_LEVEL = 2;
 const POLL_MS = 50;
 /** The operator waits this long for a server to be ready again, and then goes on with the next. */
 const READY_WAIT_MS = 2000;
@@ -39,26 +35,12 @@ export function hasUpgrade(seed: SeededRandom): boolean {
 export function withUpgrade(plan: Plan, seed: SeededRandom): Plan {
   if (!hasUpgrade(seed)) return plan;
   const random = seed.fork("upgrade plan");
-  const lowest = lowestLevelOf(plan);
-  const level = random.chance(LAST_RELEASE_SHARE) ? LEVEL - 1 : lowest + random.below(LEVEL - lowest);
   return {
     ...plan,
-    upgrade: { level, beginShare: random.between(0.1, 0.5) },
+    upgrade: { level: OLDEST_LEVEL, beginShare: random.between(0.1, 0.5) },
     // The load must outlast the restarts.
     thinkMs: Math.max(plan.thinkMs, 20 * plan.clients * plan.clientConcurrency),
   };
-}
-
-/** The lowest level at which the run's cluster can exist, and gives the guarantees that the run checks. */
-function lowestLevelOf({ config, profile, transactions, features }: Plan): number {
-  const losesRecords = ["returns", "late", "operators"].includes(profile);
-  return Math.max(
-    OLDEST_LEVEL,
-    config.hash === "crc16" ? FEATURES.shards.level : 0,
-    transactions === undefined ? 0 : FEATURES.largeValues.level,
-    features === undefined ? 0 : FEATURES.storedTimes.level,
-    losesRecords ? FEATURES.termHistory.level : 0,
-  );
 }
 
 /** The operator who upgrades the servers: first the masters, and then the nodes in any order. */

@@ -348,7 +348,7 @@ export class Recorder {
 
   #cutOf(found: ClusterCut, timing: Timing, open: OpenRound, isLast: boolean): Cut {
     const { keepMs, ring } = this.context;
-    const { users = [], versionsAbove = 0, level } = ring();
+    const { users = [], versionsAbove = 0 } = ring();
     const last = this.#last;
     const places = found.positions.map(({ lsn, term }, slot) => {
       if (term === undefined) {
@@ -369,7 +369,7 @@ export class Recorder {
       flush: this.#flushIn(open, timing, places.length),
       nextVersion: Math.max(
         last?.nextVersion ?? 0,
-        ...places.map(({ lsn }) => lsnOfWrite(lsn, versionsAbove, { level })),
+        ...places.map(({ lsn }) => lsnOfWrite(lsn, versionsAbove)),
       ),
       keepMs,
       keptUntilMs: Math.max((last?.keptUntilMs ?? -Infinity) + (timing.stepMs ?? 0), timing.atMs + keepMs),

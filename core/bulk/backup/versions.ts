@@ -7,7 +7,6 @@
 import type { Summary } from "./reader.ts";
 import type { Client } from "../../client/api.ts";
 import type { Clock } from "../../platform/ports.ts";
-import { ASSUME_OLDEST } from "../../ring/features.ts";
 import { lsnOfWrite, RAISED_VERSION_MAX, type Ring, SKIP_STEP, SKIPPED_LSNS } from "../../ring/ring.ts";
 
 const VERSIONS_PER_MS = 1000;
@@ -21,7 +20,7 @@ export async function nextVersion(client: Client): Promise<number> {
   const { ring, servers } = await client.status();
   const lsns = servers.flatMap(({ reply }) => reply?.slots ?? []).map(({ lastLsn }) => lastLsn);
   return [0, ...lsns].reduce(
-    (max, lsn) => Math.max(max, lsnOfWrite(lsn, ring?.versionsAbove ?? 0, ring ?? ASSUME_OLDEST)),
+    (max, lsn) => Math.max(max, lsnOfWrite(lsn, ring?.versionsAbove ?? 0)),
     0,
   );
 }

@@ -2,7 +2,6 @@
 
 import type { Redis } from "../../../core/workload/redis.ts";
 import { KvError, messageOf } from "../../../core/platform/errors.ts";
-import type { Feature } from "../../../core/ring/features.ts";
 import type { WorkloadClient } from "../client.ts";
 import { SimSockets } from "../world/sockets.ts";
 import { withLongMultis } from "./long_multis.ts";
@@ -24,19 +23,6 @@ const EXPECTED_REPLIES = new RegExp(
   `^(TRYAGAIN|UNKNOWN|(ERR|EXECABORT) .*(no space left|is full:)|EXECABORT .* previous errors|${CLOSED})`,
 );
 const CORRUPT_VALUE = /^ERR a value in slot \d+ is corrupt/;
-
-/** The refusals that a lower ring level implies for these clients, each with the feature that it waits for. */
-const EARLY_REPLIES: readonly (readonly [RegExp, Feature])[] = [
-  [/^(ERR|EXECABORT) .*this data type needs every server to run this version/, "wideTags"],
-  [/^ERR FT.CREATE needs every server to run this version/, "search"],
-];
-
-/** A refusal that the ring's level explains. The command has had no effect. */
-class TooEarly extends KvError {
-  constructor(reply: string) {
-    super("refused", reply);
-  }
-}
 
 /** Shared by all clients of a run. */
 export class Calls {
@@ -67,7 +53,6 @@ export class Calls {
 
   /** Reports the error unless a fault explains it. A slot that has lost writes may lack pages of its collections. */
   check({ name, workload }: WorkloadClient, error: unknown): void {
-    if (error instanceof TooEarly) return;
     const isExpected = error instanceof KvError && EXPECTED_CODES.includes(error.code) &&
       (error.code !== "damaged" || workload.corrupted);
     if (isExpected || (workload.plan.collections !== undefined && this.around.mayHaveLost())) return;
@@ -86,14 +71,8 @@ export class Calls {
     const hangsUp = workload.left > 0 && random.chance(0.02);
     if (hangsUp) world.clock.after(random.exponential(3), () => redis.close());
     const send: Redis["send"] = async (command, ...words) => {
-      const sentMs = this.around.nowMs();
       const reply = await redis.send(command, ...words).catch((error) => {
         const reply = messageOf(error);
-        const [, feature] = EARLY_REPLIES.find(([pattern]) => pattern.test(reply)) ?? [];
-        if (feature !== undefined && this.around.wasLacking(feature, sentMs)) {
-          this.around.count(`refused for lack of ${feature}`);
-          throw new TooEarly(reply);
-        }
         const isExpected = EXPECTED_REPLIES.test(reply) || (workload.corrupted && CORRUPT_VALUE.test(reply));
         throw isExpected ? error : new KvError("internal", reply);
       });

@@ -11,7 +11,6 @@ import type { Surroundings } from "./surroundings.ts";
 
 /** No other load uses these databases. The last has the list of flushes. */
 const HIGH_DB = "314";
-const LOW_DB = "11";
 const OTHER_DB = "12";
 const STRINGS = ["s0", "s1", "s2", "s3", "s4", "s5"];
 /** Redis lists. A few of their elements fill a page. */
@@ -61,8 +60,6 @@ const idsOf = (list: unknown) => String(list ?? "").split(",").slice(0, -1).map(
 /** Shared by all clients of a run. */
 export class FlushLoad {
   readonly #keys: readonly string[];
-  /** The database that is flushed. It is a high one, unless the run begins at a level that may have none. */
-  readonly #db: string;
   /** An entry is made before its call, with an unknown outcome. */
   readonly #history: Entry[] = [];
   #position = 0;
@@ -70,7 +67,6 @@ export class FlushLoad {
   #flushes = "";
 
   constructor(private readonly around: Surroundings, private readonly calls: Calls) {
-    this.#db = around.plan.upgrade === undefined ? HIGH_DB : LOW_DB;
     // Only those runs excuse a collection that has lost pages, and audit the pages at their end.
     this.#keys = around.plan.collections === undefined ? STRINGS : [...STRINGS, ...COLLECTIONS];
   }
@@ -124,7 +120,7 @@ export class FlushLoad {
       const words = steps.flatMap(({ step, key }) => [step, key]);
       const [flushes, ...lists] = await redis.send(
         "EVAL",
-        scriptFor(this.#db),
+        scriptFor(HIGH_DB),
         "0",
         expected,
         `${id},`,
@@ -142,7 +138,7 @@ export class FlushLoad {
   #read(by: WorkloadClient): Promise<boolean> {
     const keys = by.random.sample(by.random.pick([1, 3, 6]), STRINGS.length).map((i) => STRINGS[i]!);
     return this.#record(by, { flushesBefore: undefined, accesses: [] }, async (redis) => {
-      const sent = [redis.send("SELECT", this.#db), redis.send("MGET", ...keys), redis.send("SELECT", "0")];
+      const sent = [redis.send("SELECT", HIGH_DB), redis.send("MGET", ...keys), redis.send("SELECT", "0")];
       const lists = (await Promise.all(sent))[1] as unknown[];
       return { accesses: keys.map((key, i): Access => ({ key, appends: false, read: idsOf(lists[i]) })) };
     });

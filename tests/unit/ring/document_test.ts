@@ -48,7 +48,6 @@ import { MasterWorld, PATHS } from "../master/world.ts";
 import { TestClock } from "../fixtures/clock.ts";
 import { seeded } from "../fixtures/random.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
-import { COMMITS } from "../../releases/releases.ts";
 
 const SETTINGS = { msn: 137, hash: "fnv1a32", levels: 2 } as const;
 
@@ -299,14 +298,6 @@ for (const [what, spoil, message] of SPOILS) {
     assertThrows(() => ringFromJson(JSON.stringify(draft)), KvError, message);
   });
 }
-
-Deno.test("document: a ring of release 0.1 is refused until it is migrated", () => {
-  const { copies: _, ...former } = JSON.parse(ringToJson(ruleRing(3)));
-  for (const replicas of [{}, { replicas: 2 }]) {
-    const text = JSON.stringify({ ...former, ...replicas });
-    assertThrows(() => ringFromJson(text), KvError, `format of release ${COMMITS["0.1"]}`);
-  }
-});
 
 Deno.test("document: text that is not a ring is refused", () => {
   for (const text of ["", "{", "null", "[]", "7", '"ring"', "{}"]) {

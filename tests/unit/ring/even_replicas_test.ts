@@ -2,7 +2,6 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { type KeyLayout, layoutOfShards } from "../../../core/platform/limits.ts";
-import { FEATURES } from "../../../core/ring/features.ts";
 import { placementOf, rebalanced } from "../../../core/ring/placement.ts";
 import { createRing, type Ring } from "../../../core/ring/ring.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
@@ -36,8 +35,6 @@ function widestGap(ring: Ring): number {
   );
 }
 
-const beforeUpgrade = (ring: Ring): Ring => ({ ...ring, level: FEATURES.evenReplicas.level - 1 });
-
 Deno.test("zones: the nodes of a host store equally much, in any order of labels", () => {
   const shapes: [KeyLayout, hosts: number, perHost: number][] = [
     [layoutOfShards(6), 3, 2],
@@ -50,17 +47,10 @@ Deno.test("zones: the nodes of a host store equally much, in any order of labels
     for (let seed = 0; seed < 20; seed++) {
       const ring = ringOf(layout, hosts, perHost, seed);
       assert(widestGap(ring) <= 1, `${layout.msn} slots, seed ${seed}`);
-      assertEquals(placementOf(ring).wanted, placementOf(beforeUpgrade(ring)).wanted);
       for (const replicas of replicasOf(ring)) {
         assertEquals(new Set(replicas).size, 3);
         assertEquals(new Set(replicas.map(hostOf)).size, Math.min(3, hosts));
       }
     }
   }
-});
-
-Deno.test("zones: no replica moves before all servers are upgraded, or where each node has its own host", () => {
-  assert(widestGap(beforeUpgrade(ringOf(layoutOfShards(24), 3, 8, 1))) > 1);
-  const ring = ringOf(layoutOfShards(12), 7, 1, 1);
-  assertEquals(replicasOf(ring), replicasOf(beforeUpgrade(ring)));
 });

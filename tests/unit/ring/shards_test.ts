@@ -7,7 +7,6 @@ import { bytesFromBinary } from "../../../core/platform/bytes.ts";
 import { ConfigError, configOf, defaultConfig } from "../../../core/platform/config.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { layoutOfShards, SHARDS_MAX } from "../../../core/platform/limits.ts";
-import { ringFromMessage, ringToMessage } from "../../../core/ring/document.ts";
 import { HASH_SLOTS, hashSlotOf, hashSlotsOf, shardOfHashSlot } from "../../../core/ring/hash_slots.ts";
 import { fnv1a32Binary, slotOfBytes, slotOfHashed, slotOfKey } from "../../../core/ring/keys.ts";
 import { checkSameSettings, clusterSettingsOf, createRing } from "../../../core/ring/ring.ts";
@@ -81,10 +80,4 @@ Deno.test("shards: a cluster refuses another layout, also one with as many slots
     KvError,
     "replace msn 13 with shards 13",
   );
-});
-
-Deno.test("shards: their ring needs level 7", () => {
-  const message = ringToMessage(createRing(settingsOf({ shards: "4" }), "cluster", "writer", "nonce"));
-  assertEquals(ringFromMessage(message).settings.hash, "crc16");
-  assertThrows(() => ringFromMessage({ ...message, level: 6 }), KvError, "level");
 });

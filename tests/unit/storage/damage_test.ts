@@ -1,6 +1,5 @@
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { KvError } from "../../../core/platform/errors.ts";
-import { ASSUME_OLDEST } from "../../../core/ring/features.ts";
 import { lsnOfWrite } from "../../../core/ring/ring.ts";
 import { type Engine, RecordKind } from "../../../core/storage/engine.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
@@ -67,7 +66,7 @@ async function usedDisk(): Promise<{ disk: SimDisk; truth: (string | undefined)[
   await written(engine, () => [2, 3, 4].forEach((slot) => put(engine, slot, `key${slot}`, "in the log")));
   await written(engine, () => remove(engine, 3, "key3"));
   // Without this record its slot lacks one, not billions.
-  const lsn = lsnOfWrite(engine.slot(2).lastLsn, 5e9, ASSUME_OLDEST);
+  const lsn = lsnOfWrite(engine.slot(2).lastLsn, 5e9);
   await written(engine, () => engine.append(recordFor(engine, 2, { key: "raised", lsn })));
   await written(engine, () => put(engine, 1, "key1", "behind"));
   const newest = disk.paths().findLast((each) => directoryOf(each) === "log")!;

@@ -1,7 +1,6 @@
 /** The seeds of the simulation that begin at a lower ring level. */
 
 import { assert, assertEquals } from "@std/assert";
-import { LEVEL, supports } from "../../../core/ring/features.ts";
 import type { Plan } from "../../sim/plan.ts";
 import { planOf, runSeed } from "../../sim/run.ts";
 import { UPGRADE_COUNTS } from "../../sim/upgrade.ts";
@@ -21,25 +20,15 @@ async function runUntilCounted(fits: (plan: Plan) => boolean, ...counters: strin
   throw new Error(`no seed has counted: ${counters.join(", ")}`);
 }
 
-Deno.test("upgrade seeds: a fifth of all, from every level and in every layout", () => {
+Deno.test("upgrade seeds: a fifth of all, in every layout", () => {
   const plans = PLANS.filter(({ upgrade }) => upgrade !== undefined);
   assert(plans.length > 150 && plans.length < 250, `${plans.length} of ${PLANS.length}`);
-  const levels = new Set(plans.map(({ upgrade }) => upgrade!.level));
-  assertEquals(levels, new Set(Array.from({ length: LEVEL - 2 }, (_, i) => i + 2)));
   assertEquals(new Set(plans.map(({ config }) => config.msn === 1 ? "one slot" : config.hash)).size, 3);
 });
 
-Deno.test("upgrade seeds: a cluster without terms raises its level under faults", () =>
+Deno.test("upgrade seeds: a cluster raises its level under faults", () =>
   runUntilCounted(
-    ({ upgrade, config, dataNodes, faultEveryMs }) =>
-      !supports(upgrade!, "termHistory") && config.copies > 1 && dataNodes > 1 && faultEveryMs.size > 1,
+    ({ config, dataNodes, faultEveryMs }) => config.copies > 1 && dataNodes > 1 && faultEveryMs.size > 1,
     UPGRADE_COUNTS.raisedUnderLoad,
     "promotion",
-  ));
-
-Deno.test("upgrade seeds: JSON and Bloom filters are refused until the level rises", () =>
-  runUntilCounted(
-    ({ upgrade, profile }) => !supports(upgrade!, "wideTags") && profile === "transactions",
-    "refused for lack of wideTags",
-    UPGRADE_COUNTS.raisedUnderLoad,
   ));

@@ -78,7 +78,14 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     "core/platform",
     "proto",
   ],
-  "core/upgrade": ["core/cluster", "core/storage", "core/coordination", "core/ring", "core/platform"],
+  "core/upgrade": [
+    "core/cluster",
+    "core/storage",
+    "core/coordination",
+    "core/ring",
+    "core/rpc",
+    "core/platform",
+  ],
   "core/node": [
     "core/acl",
     "core/txn",

@@ -10,7 +10,6 @@ import { binary, type Fixture, loadFixture, unpack } from "../../releases/fixtur
 import { SimDisk } from "../../sim/world/disk.ts";
 import { TestClock } from "../fixtures/clock.ts";
 import { seeded } from "../fixtures/random.ts";
-import { COMMITS } from "../../releases/releases.ts";
 
 const NODE = "node";
 const up = loadFixture("0.1-up");
@@ -185,7 +184,7 @@ Deno.test("migration: a directory that the old release still uses is refused", a
   await assertRejects(
     () => start(disk),
     KvError,
-    `a server of release ${COMMITS["0.1"]} still uses the directory node`,
+    `a server of release 0.1 still uses the directory node`,
   );
   unlock();
   assertHasAllKeys(await start(disk));
