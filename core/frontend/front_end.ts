@@ -67,8 +67,8 @@ export interface FrontEndOptions extends Pick<World, "clock" | "random" | "log" 
   /** Whether the front end answers the surveys of the console and of other front ends. */
   readonly answersSurveys?: boolean;
   /**
-   * Whether the front end runs in a lone server, in one of several nodes, or apart from them. That decides what it does
-   * with its connections after the process has stalled. The default is `lone`.
+   * Whether the front end runs in a standalone server, in one of several nodes, or apart from them. That decides what
+   * it does with its connections after the process has stalled. The default is `standalone`.
    */
   readonly placement?: Placement | undefined;
   /** How the front end answers Sentinel clients. By default it names itself as the primary. */
@@ -159,7 +159,7 @@ export class FrontEnd implements Server {
     this.shardMap = world.shardPorts &&
       new ShardMap(world.shardPorts.addresses.length, this.sentinel, world.clock);
     this.window = new Window(world.clock);
-    this.hangGuard = new HangGuard(world.placement ?? "lone", world, this.sessions, this.sentinel);
+    this.hangGuard = new HangGuard(world.placement ?? "standalone", world, this.sessions, this.sentinel);
     this.outageWatch = new OutageWatch(world);
     announcePromotions(this);
   }

@@ -69,7 +69,7 @@ export function startSentinelPort(redis: FrontEnd, sockets: Sockets, address: Ad
     process: redis.process,
     commands: COMMANDS,
     // A hang must not close its subscribers. But a SENTINEL FAILOVER that its client has given up must not run.
-    placement: redis.hangGuard.placement === "lone" ? "lone" : "proxy",
+    placement: redis.hangGuard.placement === "standalone" ? "standalone" : "proxy",
     limits: { ...LIMITS, connections: redis.limits.connections },
     sentinel: { name, discover, hasOthers, announcesReplicas, identity: "sentinel" },
   });

@@ -2,7 +2,6 @@
 
 import type { Finding } from "./finding.ts";
 import type { ClusterView } from "./cluster_view.ts";
-import { shortageOf } from "../platform/error_reasons.ts";
 import { type NodeRef, sameRef, unfitnessOf } from "../ring/ring.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
@@ -22,7 +21,7 @@ function slotsStoppedBy(view: ClusterView, node: NodeRef, reply: StatusReply): n
 /** Whether the node refuses writes for lack of space. */
 export function hasFullDisk(view: ClusterView, ref: NodeRef): boolean {
   const reply = view.replyOf(ref);
-  return reply !== undefined && shortageOf(reply) === "disk";
+  return reply !== undefined && reply.refusesWrites !== "" && !reply.isOutOfMemory;
 }
 
 /** The nodes that refuse writes for lack of space, unless they have stepped aside. */

@@ -77,11 +77,6 @@ export interface HostedArchiver {
    * none in time.
    */
   cutBeforeFlush(timeoutMs: number): Promise<number | undefined>;
-  /**
-   * Asks the archive to store the cut `id`, which {@link cutBeforeFlush} has returned, under the name `before-flush`,
-   * so that a restore can undo the flush. Returns whether the cut will get that name.
-   */
-  nameBeforeFlush(id: number): boolean;
 }
 
 interface ArchivingMaster {
@@ -133,12 +128,11 @@ export class Archiving implements ArchiverHost {
 
   bind(services: Services): void {
     services.unary(admin.archive, (request, _, call) => this.#serve(request, timeLeftMs(call)));
-    services.unary(admin.markFlush, async ({ id }, _, call) => {
+    services.unary(admin.markFlush, async (_request, _caller, call) => {
       const { archiver } = this;
       // The ring still says that there is an archive, although it has been turned off.
       if (archiver === undefined) return { isOff: true };
-      if (id === undefined) return { id: await archiver.cutBeforeFlush(timeLeftMs(call)) };
-      return archiver.nameBeforeFlush(id) ? { id } : {};
+      return { id: await archiver.cutBeforeFlush(timeLeftMs(call)) };
     });
   }
 

@@ -27,11 +27,8 @@ const COMMON_NAMES: readonly SettingName[] = [
   "zone",
 ];
 
-/**
- * The settings added after kv 0.6 whose names other programs use too. They are no evidence that a `cfg.yaml` is kv's,
- * so a foreign file that 0.6 ignored is still ignored.
- */
-const LATER_NAMES: readonly string[] = ["databases", "shards"];
+/** Settings whose names are so common that they are no evidence at all that a `cfg.yaml` is kv's. */
+const GENERIC_NAMES: readonly string[] = ["databases", "shards"];
 
 /** The content of a configuration file. */
 export interface ConfigFile {
@@ -117,7 +114,7 @@ function mappingIn(lines: readonly string[], file: string): Readonly<Record<stri
 function isForeign(keys: readonly string[]): boolean {
   if (keys.every((key) => Object.hasOwn(SETTINGS, key))) return false;
   const meant = keys.slice(0, KEYS_COMPARED).map((key) => closest(key, SETTING_NAMES));
-  const ours = meant.filter((name) => name !== undefined && !LATER_NAMES.includes(name));
+  const ours = meant.filter((name) => name !== undefined && !GENERIC_NAMES.includes(name));
   const isPeculiar = (key: string) =>
     Object.hasOwn(SETTINGS, key) && !COMMON_NAMES.some((name) => name === key);
   return 2 * ours.length < meant.length && !keys.some(isPeculiar);

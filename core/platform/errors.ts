@@ -52,10 +52,7 @@ interface ErrorFields {
 
 export class KvError extends Error {
   override name = "KvError";
-  /**
-   * The error's reason, or else that of the error that it wraps. To act on it, use `reasonOf`, which also understands
-   * older servers.
-   */
+  /** The error's reason, or else that of the error that it wraps. */
   declare readonly reason?: ErrorReason;
 
   constructor(
@@ -83,7 +80,7 @@ export class UnreachableError extends KvError {
    * refused.
    */
   readonly isTlsMismatch: boolean;
-  /** Whether something listens at the address that is not a port for kv's own commands, such as a Redis port. */
+  /** Whether something listens at the address that is not a gRPC port of kv, such as a Redis port. */
   readonly isWrongPort: boolean;
   constructor(
     message: string,
@@ -124,7 +121,12 @@ export function messageOf(error: unknown): string {
     : error.message;
 }
 
-/** How a message with the reason `out-of-memory` begins. Front ends of release 0.6 look for these words. */
+/** Returns the machine-readable cause of a thrown error, or undefined if it has none. */
+export function reasonOf(error: unknown): ErrorReason | undefined {
+  return error instanceof KvError ? error.reason : undefined;
+}
+
+/** How a message with the reason `out-of-memory` begins. */
 export const OUT_OF_MEMORY = "out of memory";
 
 /** How the message begins when a write is refused because the cluster follows a Redis. Libraries know the sentence. */
@@ -138,9 +140,6 @@ export function readOnlyText(source: string): string {
 export function readOnlyError(source: string): KvError {
   return new KvError("refused", readOnlyText(source), { reason: "read-only" });
 }
-
-/** Part of a message with the reason `too-few-replicas`. Front ends of release 0.6 look for these words. */
-export const TOO_FEW_REPLICAS = "of its replicas are in sync, and minInSync requires";
 
 /** The result of `attempt`, or undefined if it throws. For steps whose failure does no harm. */
 export function quietly<T>(attempt: () => T): T | undefined {

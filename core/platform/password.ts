@@ -7,9 +7,7 @@ import { environment } from "./system.ts";
 
 /** Redis' name for the user of a client that names none. */
 export const DEFAULT_USER = "default";
-/**
- * The token of a client that has neither TLS nor a password. It tells such a client from a front end of release 0.3.
- */
+/** The token of a client that has neither TLS nor a password. A server of 0.9 needs it to apply the ACL rules. */
 export const NO_PASSWORD = "-";
 
 /** The separator with which a trusted caller joins several tokens into one. Any valid one admits it. */

@@ -319,7 +319,7 @@ export interface Actor {
   readonly user: string;
   readonly client: Address;
   /**
-   * How the request came: by a Redis port, by kv's own port, or by kv's own port from a front end that acts for the
+   * How the request came: by a Redis port, by the gRPC port, or by the gRPC port from a front end that acts for the
    * user.
    */
   readonly via: "redis" | "kv" | "front-end";

@@ -454,7 +454,7 @@ export const RELATIONS: readonly Relation[] = [
   {
     larger: "segmentBytes",
     smaller: ["keyBytesMax", "valueBytesMax"],
-    // A record may overrun its segment, so the settings of release 0.4 stay valid with longer keys.
+    // A record may overrun its segment, so a long key needs no larger one.
     formula: `min(keyBytesMax, ${EARLY_KEY_BYTES_MAX}) + valueBytesMax + ${RECORD_OVERHEAD_BYTES}`,
     least: (config) =>
       Math.min(config.keyBytesMax, EARLY_KEY_BYTES_MAX) + config.valueBytesMax + RECORD_OVERHEAD_BYTES,

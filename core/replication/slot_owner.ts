@@ -1,6 +1,6 @@
 /** The owner of one slot in one epoch: when it may serve, and when its records commit. */
 
-import { type ErrorReason, KvError, TOO_FEW_REPLICAS } from "../platform/errors.ts";
+import { type ErrorReason, KvError } from "../platform/errors.ts";
 import { Appender, type AppenderParts, type CommitWaiter } from "./appender.ts";
 import { WaitQueue } from "./wait_queue.ts";
 import type { Waiter, WriteRequest } from "./write.ts";
@@ -605,7 +605,10 @@ export class SlotOwner implements Owner {
       );
     }
     if (ringMembers >= minInSync) return undefined;
-    return this.#notNow(`${ringMembers} ${TOO_FEW_REPLICAS} ${minInSync}`, "too-few-replicas");
+    return this.#notNow(
+      `${ringMembers} of its replicas are in sync, and minInSync requires ${minInSync}`,
+      "too-few-replicas",
+    );
   }
 
   #backpressure(): KvError | undefined {

@@ -4,8 +4,7 @@
  */
 
 import type { Ring } from "./ring.ts";
-import { KvError } from "../platform/errors.ts";
-import { reasonOf } from "../platform/error_reasons.ts";
+import { KvError, reasonOf } from "../platform/errors.ts";
 import type { SetLoaderRequest } from "../../proto/gen/kv/v1/admin.ts";
 
 /**

@@ -20,7 +20,6 @@ export function attend(upstreams: Upstreams, { names, answer: answerTo }: Respon
     const request = { $case: "attendance", attendance: { ...names, answer } } as const;
     const bytes = 1024 + (answer?.length ?? 0);
     upstreams.ready(SURVEY_SLOT, again)?.request(request, bytes, SURVEY_SLOT, (response) => {
-      // A node of 0.3 refuses, until it restarts as a newer one.
       if (response instanceof KvError || response.$case !== "question") upstreams.afterChange(again);
       else send(answerTo(response.question));
     });

@@ -21,7 +21,6 @@ import { binaryFromText, bytesFromBinary, joined, readBinary } from "../platform
 import { KvError } from "../platform/errors.ts";
 import type { Random } from "../platform/ports.ts";
 import { backoffMs } from "../platform/system.ts";
-import { featuresOf } from "../ring/features.ts";
 import { slotOfKey } from "../ring/keys.ts";
 import { ownerAddress, type Ring } from "../ring/ring.ts";
 import type { CursorPiece, CursorReply, CursorRequest, ReadCursor } from "../../proto/gen/kv/v1/databases.ts";
@@ -136,7 +135,7 @@ export class Cursors {
   async #find(id: number, step: Step): Promise<Keeper | string> {
     const ring = await this.client.ring(this.options);
     let problem = GONE;
-    if (id < 1 || id > CURSOR_ID_MAX || !featuresOf(ring).searchOptions) return problem;
+    if (id < 1 || id > CURSOR_ID_MAX) return problem;
     const ask = async (address: string): Promise<Keeper | undefined> => {
       try {
         const reply = await this.#ask(address, id, step);

@@ -13,9 +13,7 @@ export class Deadlines {
   #offsetMs: number | undefined = undefined;
   #allowedMs = ALLOWED_MS_MIN;
 
-  /**
-   * Takes the clock reading from a message of the node. Nodes of older releases, and those of this process, send none.
-   */
+  /** Takes the clock reading from a message of the node. A node of this process sends none. */
   heard(nodeMs: number | undefined, nowMs: number): void {
     this.#offsetMs = nodeMs === undefined ? undefined : nodeMs - nowMs;
   }

@@ -1,7 +1,6 @@
 /** Gathers the units of all connections into batches by slot, and sends each unit again until it has run or is out of time. */
 
-import { KvError } from "../platform/errors.ts";
-import { reasonOf } from "../platform/error_reasons.ts";
+import { KvError, reasonOf } from "../platform/errors.ts";
 import type { Cancel, World } from "../platform/ports.ts";
 import { backoffMs } from "../platform/system.ts";
 import { inMicrotask } from "../platform/microtask.ts";
@@ -325,7 +324,7 @@ export class Dispatcher implements BatchesListener {
     if (earlier !== undefined) {
       if ((unit.writes && !earlier.writes) || !earlier.hasSpaceFor(unit)) return undefined;
       if (earlier.slot === slot) return earlier;
-      const mayCarry = !earlier.writes && lane.order === "strict" && this.upstreams.mayPeek &&
+      const mayCarry = !earlier.writes && lane.order === "strict" &&
         slot === this.routes.homeOf(unit) && !areBothLocal(earlier.upstream, this.upstreams.ownerOf(slot!));
       return mayCarry && lane.carried.add(unit) ? earlier : undefined;
     }

@@ -2,8 +2,7 @@
 
 import { CommandError } from "../keyspace/protocol/reply.ts";
 import { bytesFromText, readBinary } from "../platform/bytes.ts";
-import type { ErrorCode, ErrorReason, KvError } from "../platform/errors.ts";
-import { reasonOf } from "../platform/error_reasons.ts";
+import { type ErrorCode, type ErrorReason, type KvError, reasonOf } from "../platform/errors.ts";
 import { isLoadingRefusal } from "../ring/loading.ts";
 
 /** Redis's error for a full memory, word for word, since some libraries look for the whole sentence. */

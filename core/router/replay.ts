@@ -9,10 +9,8 @@ import type { Args } from "../keyspace/protocol/args.ts";
 import { newUnit } from "../keyspace/redis/unit.ts";
 import { CommandError } from "../keyspace/protocol/reply.ts";
 import { readBinary } from "../platform/bytes.ts";
-import { KvError, messageOf } from "../platform/errors.ts";
-import { reasonOf } from "../platform/error_reasons.ts";
+import { KvError, reasonOf } from "../platform/errors.ts";
 import type { World } from "../platform/ports.ts";
-import { supports } from "../ring/features.ts";
 import { OTHER_WRITER } from "../ring/following.ts";
 import type { SetFollowingRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type { Completion, Replay } from "../../proto/gen/kv/v1/redis.ts";
@@ -83,8 +81,8 @@ export interface ClusterCheckpoint {
    */
   readonly confirmations: number;
   /**
-   * The last step of `confirmations` that an import after release 0.8 has made, and the `layoutOf` the masters whose
-   * offsets it has confirmed.
+   * The last step of `confirmations`, and the `layoutOf` the masters whose offsets it has confirmed. Only a switch of
+   * 0.9 reads `number`.
    */
   readonly confirmed?: { readonly number: number; readonly layout: string };
   readonly lastSurvey?: LastSurvey;
@@ -241,18 +239,8 @@ export class Replayer {
       return calls.length === 0 ? [] : replies.map((reply) => String(valueOf(readBinary(reply))));
     } catch (error) {
       if (error instanceof Fenced || isOutage(error)) this.isSettled = false;
-      throw await this.#awaitsUpgrade(calls, error) ? new KvError("unavailable", messageOf(error)) : error;
+      throw error;
     }
-  }
-
-  /**
-   * Whether the error is that of a FLUSHDB or FLUSHALL which ran out of memory only because an upgrade is unfinished.
-   * Until all nodes are upgraded, a flush must list each key that it deletes. A later retry will succeed.
-   */
-  async #awaitsUpgrade(calls: readonly Args[], error: unknown): Promise<boolean> {
-    return error instanceof ReplyError && error.kind === "OOM" &&
-      calls.some(([name]) => /^flush(db|all)$/i.test(name!)) &&
-      !supports(await this.parts.client.ring(), "floors");
   }
 }
 

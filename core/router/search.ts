@@ -2,7 +2,6 @@
 
 import { Cursors } from "./cursors.ts";
 import type { CallOptions, Client } from "../client/api.ts";
-import { notUpgraded } from "../keyspace/context.ts";
 import type { Args } from "../keyspace/protocol/args.ts";
 import { CommandError, encodeReply, type Protocol } from "../keyspace/protocol/reply.ts";
 import { decodeAnswers } from "../keyspace/redis/search/answers.ts";
@@ -28,7 +27,6 @@ import {
   planQuery,
   timedOut,
 } from "../keyspace/search/engine.ts";
-import { featuresOf } from "../ring/features.ts";
 
 /** The most attempts of a search, which begins again if its index is altered meanwhile. */
 const ATTEMPTS_MAX = 5;
@@ -97,19 +95,13 @@ export class Searches {
   async #query(entry: CatalogEntry, query: Query, protocol: Protocol): Promise<Uint8Array[] | undefined> {
     const plan = planQuery(entry.definition, query.kind, query.args);
     const ring = await this.client.ring(this.options);
-    if (query.kind === "tagvals" && !featuresOf(ring).tagValues) {
-      throw new CommandError(`ERR ${notUpgraded("FT.TAGVALS").message}`);
-    }
     const cursor = cursorOf(plan);
-    if (cursor !== undefined && !featuresOf(ring).searchOptions) {
-      throw new CommandError(`ERR ${notUpgraded("WITHCURSOR").message}`);
-    }
     const timeout = plan.timeoutMs < TIMER_MS_MAX ? new AbortController() : undefined;
     const cancel = timeout && this.ports.clock.after(plan.timeoutMs, () => timeout.abort(timedOut(plan)));
     const owners = this.#ownersOf(entry, timeout?.signal);
     const parts: IndexParts = {
       count: ring.slots.length,
-      canLoadLater: featuresOf(ring).pageLoads,
+      canLoadLater: true,
       ask: (task) => owners.ask(task),
     };
     const { work } = owners;

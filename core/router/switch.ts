@@ -28,8 +28,7 @@ async function attempt(parts: ReplayParts): Promise<string | undefined> {
   const { following } = await parts.client.admin.latestRing();
   if (following === undefined) return undefined;
   const { cluster } = await readCheckpoint(parts.backend);
-  // An import of release 0.8 makes no last survey, and exits when it is fenced off.
-  if (cluster === undefined || (cluster.confirmed?.number ?? 0) !== cluster.confirmations) {
+  if (cluster === undefined) {
     await unfollow(parts);
     return undefined;
   }

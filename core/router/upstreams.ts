@@ -2,11 +2,10 @@
 
 import type { ClientOptions } from "../client/api.ts";
 import { type RingListener, RingSource } from "../client/ring_source.ts";
-import { REQUEST_BYTES_MAX, UPLOAD_BYTES_MAX } from "../keyspace/redis/unit.ts";
+import { UPLOAD_BYTES_MAX } from "../keyspace/redis/unit.ts";
 import { KvError, UnreachableError } from "../platform/errors.ts";
 import type { KeyLayout } from "../platform/limits.ts";
 import { Listeners } from "../platform/listeners.ts";
-import { ASSUME_NEWEST, ASSUME_OLDEST, type Features, featuresOf, supports } from "../ring/features.ts";
 import { slotOfKey } from "../ring/keys.ts";
 import { keyOf, membersOf, type Ring } from "../ring/ring.ts";
 import { Upstream, type UpstreamListener } from "./upstream.ts";
@@ -19,11 +18,6 @@ const TIMEOUT_MS = 5000;
  * time, so the refusals of a lasting outage are no further apart.
  */
 const REFUSALS_APART_MS = 1000;
-
-const UPGRADE_FIRST = new KvError(
-  "refused",
-  "Redis commands need every server to run this version of kv: finish the upgrade (see kv status)",
-);
 
 /**
  * One user's connections to all nodes, which open on demand. Nothing here fails a request for being late: callers have
@@ -87,11 +81,6 @@ export class Upstreams implements RingListener, UpstreamListener {
       (sum, { lineage = 0, alone }) => sum + Math.max(lineage, alone?.at(-1)?.epoch ?? 0),
       0,
     );
-  }
-
-  /** The features that the ring supports; none before the first ring. */
-  get features(): Features {
-    return featuresOf(this.#source.current ?? ASSUME_OLDEST);
   }
 
   /** Whether the cluster follows a Redis. */
@@ -163,19 +152,12 @@ export class Upstreams implements RingListener, UpstreamListener {
    * errors that concern all slots.
    */
   refusal(slot?: number): KvError | undefined {
-    const ring = this.#source.current;
-    if (ring === undefined) return this.#denial;
-    if (!featuresOf(ring).transactions) return UPGRADE_FIRST;
+    if (this.#source.current === undefined) return this.#denial;
     const upstream = slot === undefined ? undefined : this.#owners[slot];
     if (upstream?.lastError?.code !== "forbidden") return upstream?.loadingRefusal;
     // The user may have been added again.
     upstream.open();
     return upstream.lastError;
-  }
-
-  /** Whether all nodes are new enough to peek: to read the keys of other slots without borrowing them. */
-  get mayPeek(): boolean {
-    return this.features.peeks;
   }
 
   /** Whether the cluster has several slots, each of which is a range of hash slots. */
@@ -190,23 +172,19 @@ export class Upstreams implements RingListener, UpstreamListener {
   }
 
   /**
-   * Whether short commands of a pipeline may run as one unit, a bundle. That needs nodes that are new enough, and a
-   * single slot or shards. With slots chosen by the FNV hash, a pipeline's keys are in many slots, and a bundle would
-   * have to borrow them.
+   * Whether short commands of a pipeline may run as one unit, a bundle. That needs a single slot or shards. With slots
+   * chosen by the FNV hash, a pipeline's keys are in many slots, and a bundle would have to borrow them.
    */
   get takesBundles(): boolean {
-    return (this.slotCount === 1 || this.hasShards) && this.features.bundles;
+    return this.slotCount === 1 || this.hasShards;
   }
 
   /** Returns the error for a unit that is too large for the nodes, or undefined if its size is allowed. */
   sizeFault(bytes: number): KvError | undefined {
-    if (bytes <= REQUEST_BYTES_MAX) return undefined;
-    const isUpgraded = supports(this.#source.current ?? ASSUME_NEWEST, "largeValues");
-    if (isUpgraded && bytes <= UPLOAD_BYTES_MAX) return undefined;
-    const limit = isUpgraded ? UPLOAD_BYTES_MAX : `${REQUEST_BYTES_MAX} until all servers are upgraded`;
+    if (bytes <= UPLOAD_BYTES_MAX) return undefined;
     return new KvError(
       "too-large",
-      `the request has ${bytes} bytes, over the limit of ${limit}; nothing was done`,
+      `the request has ${bytes} bytes, over the limit of ${UPLOAD_BYTES_MAX}; nothing was done`,
     );
   }
 

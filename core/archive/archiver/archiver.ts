@@ -15,8 +15,6 @@ import { createClient } from "../../client/client.ts";
 import type { ArchiverHost, HostedArchiver } from "../../master/archiving.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Metric } from "../../platform/metrics.ts";
-import { BEFORE_FLUSH } from "../../ring/archiving.ts";
-import { supports } from "../../ring/features.ts";
 import { isBlank, type Ring } from "../../ring/ring.ts";
 import { asKvError } from "../../rpc/errors.ts";
 import type { ArchiveReply } from "../../../proto/gen/kv/v1/admin.ts";
@@ -166,10 +164,6 @@ export class Archiver implements HostedArchiver {
 
   async cutBeforeFlush(timeoutMs: number): Promise<number | undefined> {
     return (await this.#session?.cut({}, timeoutMs))?.id;
-  }
-
-  nameBeforeFlush(id: number): boolean {
-    return this.#session?.markEarlier(id, BEFORE_FLUSH) ?? false;
   }
 
   async #store(wish: Wish, timeoutMs: number): Promise<ArchiveReply> {
@@ -326,6 +320,5 @@ export class Archiver implements HostedArchiver {
 function obstacleIn(ring: Ring): string | undefined {
   if (isBlank(ring)) return "it waits for the first data node";
   if (ring.loading !== undefined) return "it waits until the cluster has loaded its data";
-  if (!supports(ring, "termHistory")) return "it waits until every server runs this version";
   return undefined;
 }

@@ -22,10 +22,7 @@ const HOLD_FACTOR = 40;
 const LATENCY_FACTOR = 2.5;
 /** An idle cluster stores a cut once this share of `slowCutEveryMs` has passed since the last one. */
 const IDLE_SHARE = 0.95;
-/**
- * The number of recent cuts that the recorder remembers, so that a base can be matched to one, and a user can name one
- * afterwards.
- */
+/** The number of recent cuts that the recorder remembers, so that a base can be matched to one. */
 const RECENT_ROUNDS = 64;
 /**
  * If recording fails after it has stored objects that got no cut, the retry waits this many times as long as the wasted
@@ -38,7 +35,7 @@ const CUT_SLACK_MS = 2000;
 
 /** A round that has been queued. */
 export interface QueuedRound {
-  /** A random ID, by which a caller outside the process names the round. */
+  /** A random ID. It tells a front end that the cut before its flush has been taken. */
   readonly id: number;
   /**
    * Each slot's log position at the previous cut, where this round of changes begins. Undefined if an owner has sent
@@ -150,17 +147,6 @@ export class Recorder {
       this.#wishes.delete(pending)
     );
     return pending.round;
-  }
-
-  /**
-   * Queues a log object that gives `name` to the earlier cut with this ID. Returns false if that cut is no longer
-   * remembered, or recording is interrupted.
-   */
-  markEarlier(id: number, name: string): boolean {
-    const round = this.recent.find((each) => each.id === id);
-    if (round === undefined || this.#round === undefined) return false;
-    this.#round.queue(() => ({ marks: [{ name, cut: round.header!.number }] }));
-    return true;
   }
 
   /** Records rounds until the cut after which the archiver stops. @throws ForeignHistory */
@@ -352,7 +338,7 @@ export class Recorder {
     const last = this.#last;
     const places = found.positions.map(({ lsn, term }, slot) => {
       if (term === undefined) {
-        throw new KvError("unavailable", `slot ${slot} has not finished its upgrade`, { slot });
+        throw new KvError("unavailable", `slot ${slot} has not begun its first term`, { slot });
       }
       return { lsn, term, aheadMs: found.aheadMs[slot]! - found.skewMs };
     });

@@ -137,14 +137,6 @@ export class Session implements Disposable {
     this.context.life.changed();
   }
 
-  /**
-   * Queues a log object that gives `name` to the earlier cut with this ID. Returns false if that cut is no longer
-   * remembered, or recording is interrupted.
-   */
-  markEarlier(id: number, name: string): boolean {
-    return this.#recorder.markEarlier(id, name);
-  }
-
   /** Waits until the store has an object of this session. Resolves with false at the timeout. */
   untilAppended(timeoutMs: number): Promise<boolean> {
     return this.context.life.until(() => this.hasAppended, timeoutMs);

@@ -28,15 +28,14 @@ const Entry = { Clear: 1, Put: 2, PutExpiring: 3, Delete: 4, Expire: 5, Keep: 6 
 /** The type of a hash whose fields expire by its slot's clock. Under the usual type, their deadlines are Unix times. */
 const HASH_WITH_STORED_DEADLINES = 0x80 | RowType.Hash;
 /**
- * The type of a put that stands for no row, and has no value. It precedes an object's first row of a high database, which
- * kv 0.6 would misread. That version stops at the unknown type, and asks for a newer kv.
+ * The type of a put that stands for no row, and has no value. In archives of 0.7 to 0.9, it precedes an object's first
+ * row of a high database.
  */
 const HIGH_DATABASES_MARK = 0x7f;
 
 /** Collects the rows of one object after another. */
 export class RowWriter implements RowSink {
   #writer = new ByteWriter();
-  #hasHighDatabases = false;
 
   /** The size of the rows collected so far, before compression. */
   get bytes(): number {
@@ -75,24 +74,15 @@ export class RowWriter implements RowSink {
   take(): Uint8Array {
     const plain = this.#writer.take();
     this.#writer = new ByteWriter();
-    this.#hasHighDatabases = false;
     return plain;
   }
 
   #begin(entry: number, slot: number, space: number, key: Uint8Array): void {
-    if (isHighDatabase(space) && !this.#hasHighDatabases) this.#markHighDatabases(slot);
     this.#writer.u8(entry);
     this.#writer.u32(slot);
     this.#writer.u8(spaceCode(space));
     if (isHighDatabase(space)) this.#writer.u32(space);
     this.#sized(key);
-  }
-
-  #markHighDatabases(slot: number): void {
-    this.#hasHighDatabases = true;
-    this.#begin(Entry.Put, slot, 0, new Uint8Array(0));
-    this.#writer.f64(0);
-    this.#writer.u8(HIGH_DATABASES_MARK);
   }
 
   #sized(bytes: Uint8Array): void {

@@ -13,7 +13,6 @@ import { hashOfToken } from "../../tls/certificates.ts";
 import { Listeners } from "../../platform/listeners.ts";
 import { DEFAULT_USER } from "../../platform/password.ts";
 import type { Transport } from "../../platform/ports.ts";
-import { ASSUME_OLDEST, supports } from "../../ring/features.ts";
 import type { Ring } from "../../ring/ring.ts";
 import type { Password, User } from "../../../proto/gen/kv/v1/ring.ts";
 
@@ -79,8 +78,7 @@ export class TrustedAccounts implements Accounts, RingListener {
 
   expect(password: string): void {
     const ring = this.#source.current;
-    // A server of 0.4 takes only the token of its own password.
-    if (ring === undefined || !supports(ring, "passwords")) return;
+    if (ring === undefined) return;
     const known = ring.passwords?.known ?? [];
     this.#token.add(password, (token) => known.some(({ tokenHash }) => tokenHash === hashOfToken(token)));
   }
@@ -109,8 +107,7 @@ export class TrustedAccounts implements Accounts, RingListener {
   }
 
   ringChanged(ring: Ring): void {
-    // An older node would give each of the users all rights.
-    this.#adopt(supports(ring, "aclRules") ? ring : {});
+    this.#adopt(ring);
     let hasChanged = this.trouble !== undefined;
     this.trouble = undefined;
     for (const [name, account] of this.#accounts) {
@@ -166,16 +163,16 @@ export class TrustedAccounts implements Accounts, RingListener {
   }
 
   /**
-   * Stores in the ring what kv's own port needs to accept this password of the default user: the hash of the token that
+   * Stores in the ring what the gRPC port needs to accept this password of the default user: the hash of the token that
    * is derived from it. If the password was set only as a hash, that is unknown until somebody logs in with it here.
    */
   #makeKnown(password: string): void {
     const ring = this.#source.current;
     const passwords = ring?.passwords;
     const account = this.#accountOf(DEFAULT_USER);
-    // Only `kv server` guards its own port by passwords.
+    // Only `kv server` guards its gRPC port by passwords.
     const isServer = this.options.serverTransportOf !== undefined &&
-      supports(ring ?? ASSUME_OLDEST, "passwords");
+      ring !== undefined;
     const isGuarded = isServer || passwords?.isRequired;
     if (!isGuarded || !account.rights.isUnrestricted || this.impliedPasswords.length > 0) return;
     const added = passwordOf(password);

@@ -47,8 +47,8 @@ function ofType(word: string): Filter {
 }
 
 /**
- * Formats the CLIENT LIST line of a named connection whose front end does not answer, such as one of version 0.3. ID 0
- * says that CLIENT KILL and UNBLOCK cannot reach it.
+ * Formats the CLIENT LIST line of a named connection whose front end does not answer. ID 0 says that CLIENT KILL and
+ * UNBLOCK cannot reach it.
  */
 function remoteLineOf({ addr, laddr, name, user }: NamedClient): string {
   return `id=0 addr=${addr} laddr=${laddr} fd=-1 name=${name} age=0 idle=0 flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 ` +

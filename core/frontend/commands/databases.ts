@@ -14,7 +14,6 @@ import { CommandError, encodeReply, headOf, type Reply } from "../../keyspace/pr
 import { newUnit } from "../../keyspace/redis/unit.ts";
 import { bytesFromBinary, joined } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
-import { featuresOf } from "../../ring/features.ts";
 import type { Ring } from "../../ring/ring.ts";
 import type { ScanReply, ScanRequest, SizesRequest } from "../../../proto/gen/kv/v1/databases.ts";
 
@@ -35,13 +34,8 @@ type Filter = Pick<ScanRequest, "db" | "pattern" | "type">;
 /** Returns how long a command on whole databases, such as KEYS or FLUSHDB, may go without progress before it fails. */
 export const timeoutOf = ({ account }: CommandContext) => account.timeoutMs ?? TIMEOUT_MS;
 
-async function ringOf(context: CommandContext, timeoutMs = timeoutOf(context)): Promise<Ring> {
-  const ring = await context.account.client.ring({ timeoutMs });
-  if (featuresOf(ring).transactions) return ring;
-  throw new KvError(
-    "refused",
-    "Redis commands need every server to run this version: finish the upgrade (see kv status)",
-  );
+function ringOf(context: CommandContext, timeoutMs = timeoutOf(context)): Promise<Ring> {
+  return context.account.client.ring({ timeoutMs });
 }
 
 /**
@@ -121,7 +115,7 @@ async function scan(context: CommandContext, args: Args): Promise<Encoded> {
   const filter: Filter = { db: context.db, type };
   if (pattern !== undefined) filter.pattern = bytesFromBinary(pattern);
   const ring = await ringOf(context);
-  const cursors = new KeyCursors(ring.slots.length, !featuresOf(ring).shortCursors);
+  const cursors = new KeyCursors(ring.slots.length, false);
   const place = cursors.placeOf(start);
   const slots = slotsOf(context, ring).filter((slot) => slot >= place.slot);
   const cursor = { slots, position: slots[0] === place.slot ? place.position : 0 };

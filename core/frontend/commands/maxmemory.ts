@@ -4,8 +4,7 @@ import { LastUsage } from "../diagnosis/last_usage.ts";
 import type { ClientSession } from "../session.ts";
 import type { ClusterCounter } from "../diagnosis/stats.ts";
 import { KvError } from "../../platform/errors.ts";
-import { supports } from "../../ring/features.ts";
-import { NO_MAXMEMORY, withMaxmemory } from "../../ring/maxmemory.ts";
+import { NO_MAXMEMORY } from "../../ring/maxmemory.ts";
 import type { Ring } from "../../ring/ring.ts";
 import type { SetMaxmemoryRequest } from "../../../proto/gen/kv/v1/admin.ts";
 import type { Maxmemory } from "../../../proto/gen/kv/v1/ring.ts";
@@ -75,9 +74,6 @@ export async function setMaxmemory(
   policy: string | undefined,
 ): Promise<void> {
   if (bytes === undefined && policy === undefined) return;
-  const ring = await session.account.client.ring();
-  // An older master does not know the call.
-  if (!supports(ring, "largeValues") && withMaxmemory(ring, { bytes, policy }) === ring) return;
   await changeMaxmemory(session, { bytes, policy });
 }
 

@@ -7,7 +7,6 @@ import { CommandError, OK, type Reply } from "../../keyspace/protocol/reply.ts";
 import { KvError } from "../../platform/errors.ts";
 import { DATABASES_MAX, LOW_DATABASES } from "../../platform/spaces.ts";
 import { databasesFor, databasesOf } from "../../ring/databases.ts";
-import { featuresOf } from "../../ring/features.ts";
 import { membersOf, type Ring } from "../../ring/ring.ts";
 
 /**
@@ -42,10 +41,6 @@ async function selectHigh(session: ClientSession, args: Args): Promise<Reply> {
     link.quit();
     throw new CommandError("TRYAGAIN the number of databases is not known yet, since no server has answered");
   }
-  if (!featuresOf(ring).wideTags && Number(args[1]) < configured) {
-    link.quit();
-    throw new CommandError("ERR databases from 16 up need every server to run this version (see kv status)");
-  }
   session.db = parseDatabase(args[1]!, countAt(ring, configured));
   return OK;
 }
@@ -62,7 +57,7 @@ export async function databaseCount(session: ClientSession): Promise<number> {
  * server has asked the master for its number, and the ring that has it may not have arrived yet.
  */
 function countAt(ring: Ring, configured: number): number {
-  return featuresOf(ring).wideTags ? Math.max(databasesOf(ring), configured) : LOW_DATABASES;
+  return Math.max(databasesOf(ring), configured);
 }
 
 async function ringIfKnown(

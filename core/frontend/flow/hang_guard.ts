@@ -10,11 +10,11 @@ import type { World } from "../../platform/ports.ts";
 /**
  * Where a front end runs, which decides what its clients could do while it hung.
  *
- * - `lone`: in the only server. Nobody could write meanwhile, so it runs all that has arrived, as Redis does.
+ * - `standalone`: in the only server. Nobody could write meanwhile, so it runs all that has arrived, as Redis does.
  * - `proxy`: apart from the nodes. It keeps the clients that still wait, and drops the commands of those that have left.
  * - `node`: in one of several nodes. Its clients may have gone on at another without closing their connections here.
  */
-export type Placement = "lone" | "proxy" | "node";
+export type Placement = "standalone" | "proxy" | "node";
 
 /** After a hang, a former primary looks this many times for the present one before it takes itself for replaced. */
 const LOOKUPS_MAX = 3;
@@ -66,7 +66,7 @@ export class HangGuard {
    * Begins to watch for hangs. Call it after the load: a server that loads stalls often, and runs no command on keys.
    */
   start(): void {
-    if (this.placement === "lone") return;
+    if (this.placement === "standalone") return;
     this.#watch = new HangWatch(this.world.clock, {
       woke: (hang, hadCaughtUp) => this.#woke(hang, hadCaughtUp),
       judge: (sessions, hang) => void this.#judge(sessions, hang),

@@ -144,8 +144,8 @@ export class Presence {
     // A client that closes without having waited has not timed out, and Redis would run its command too.
     const hasGivenUp = stall.cause === "large command" && when === "at the close";
     if (hasGivenUp) return waitedMs >= OBSTRUCTED_MS_MAX;
-    // A lone server has one queue, in which a later write cannot overtake. So a slow disk drops nothing there.
-    if (this.server.hangGuard.placement === "lone") return false;
+    // A standalone server has one queue, in which a later write cannot overtake. So a slow disk drops nothing there.
+    if (this.server.hangGuard.placement === "standalone") return false;
     return waitedMs >= (stall.cause === "outage" ? OBSTRUCTED_MS_MAX : STALL_MS_MAX);
   }
 

@@ -4,7 +4,7 @@
  * only when the master says so.
  */
 
-import { splitAddress, withHost } from "../../platform/address.ts";
+import { splitAddress } from "../../platform/address.ts";
 import type { Address, Clock, Transport } from "../../platform/ports.ts";
 import { RING_REQUEST, ringFromMessage } from "../../ring/document.ts";
 import { membersOf, ownerAddress, type Ring, sameRef } from "../../ring/ring.ts";
@@ -252,15 +252,10 @@ class Lookup {
  * Returns the addresses that a node's status announces. A front end that listens at a wildcard address gets the host of
  * its node.
  */
-function announcementIn({ announcement, redis }: StatusReply, nodeHost: string): Announcement | undefined {
-  if (announcement !== undefined) {
-    const placed = (endpoint: Endpoint | undefined) =>
-      endpoint && /^[0:.]+$/.test(endpoint.host) ? { ...endpoint, host: nodeHost } : endpoint;
-    const { data, cluster, shards } = announcement;
-    return { ...announcement, data: placed(data), cluster: placed(cluster), shards: placed(shards) };
-  }
-  if (redis === undefined) return undefined;
-  // A node of release 0.4 names only one address.
-  const { host, port } = splitAddress(withHost(redis, nodeHost));
-  return { data: { host, hostname: "", port, tlsPort: port } };
+function announcementIn({ announcement }: StatusReply, nodeHost: string): Announcement | undefined {
+  if (announcement === undefined) return undefined;
+  const placed = (endpoint: Endpoint | undefined) =>
+    endpoint && /^[0:.]+$/.test(endpoint.host) ? { ...endpoint, host: nodeHost } : endpoint;
+  const { data, cluster, shards } = announcement;
+  return { ...announcement, data: placed(data), cluster: placed(cluster), shards: placed(shards) };
 }

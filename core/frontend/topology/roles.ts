@@ -22,8 +22,8 @@ export function listsReplicas(
  * read from the replicas which a Sentinel lists check their role.
  */
 export function announcesRoles({ sentinel, hangGuard }: Server): boolean {
-  const isLone = hangGuard.placement === "lone" && !sentinel.options.hasOthers;
-  return sentinel.options.announcesReplicas === true && !isLone;
+  const isStandalone = hangGuard.placement === "standalone" && !sentinel.options.hasOthers;
+  return sentinel.options.announcesReplicas === true && !isStandalone;
 }
 
 /** A port of a front end: the number of its shard, or undefined for the Redis port. */

@@ -55,7 +55,7 @@ export function replicasIn({ frontEnds, primary }: Topology): KnownFrontEnd[] {
 
 /**
  * Whether `a` and `b`, which come from different lookups of the cluster's front ends, are the same front end. Addresses
- * alone do not tell: a lone server knows its node's address only once it has loaded.
+ * alone do not tell: a standalone server knows its node's address only once it has loaded.
  */
 export function isSameFrontEnd(a: KnownFrontEnd, b: KnownFrontEnd): boolean {
   return a.node === b.node || (a.isSelf && b.isSelf);

@@ -262,7 +262,7 @@ export class RedisPort {
   }
 
   get #placement(): Placement {
-    if (this.#isLoneServer) return "lone";
+    if (this.#isLoneServer) return "standalone";
     return this.options.hasOthers || this.options.isInNode ? "node" : "proxy";
   }
 

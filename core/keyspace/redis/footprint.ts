@@ -21,7 +21,7 @@ export const TRACKED_BYTES_MAX = 1 << 30;
  * The memory that the keys tracked for client-side caching may take under a memory budget of 1.5 GiB. It is also the
  * most that nodes of release 0.4 allow for.
  */
-export const MODEST_TRACKED_BYTES = 64 << 20;
+const MODEST_TRACKED_BYTES = 64 << 20;
 /**
  * The part of a process's memory budget that is set aside before keys tracked for client-side caching get their share,
  * which is an eighth of the rest.

@@ -1,4 +1,4 @@
-/** Asks for the TTLs of hash fields, which an older server lacks, and a user may not be allowed to read. */
+/** Asks for the TTLs of hash fields, which a Redis before 7.4 lacks, and a user may not be allowed to read. */
 
 import { RedisError } from "./error.ts";
 import type { Value } from "../../router/calls.ts";

@@ -147,7 +147,7 @@ export class RedisTarget implements Target, TargetReader, Disposable {
       raiseVersions: async (above) => {
         await control.send("CONFIG", "SET", "kv-versions-above", `${above}`).catch((error) =>
           Promise.reject(
-            named("raising the target's versions needs kv 0.7 or later, and an admin's login", error),
+            named("raising the target's versions needs an admin's login", error),
           )
         );
       },

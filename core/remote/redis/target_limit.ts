@@ -81,7 +81,7 @@ export class LimitLease implements AsyncDisposable {
     this.#isOver = true;
     const facts = await serverFacts(this.#redis, "memory").catch(() => undefined);
     if (facts?.get("maxmemory") === "0") return;
-    const needs = "Suspending it needs kv 0.9 or later, and an admin's login";
+    const needs = "Suspending it needs an admin's login";
     this.warn(`the target's maxmemory stays in force: ${this.#problem}. ${needs}`);
   }
 

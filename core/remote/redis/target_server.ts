@@ -109,12 +109,12 @@ export class TargetServer {
       await run(places);
     };
     const isKv = this.facts.has("kv_version");
-    const { lone = [], others = [] } = Object.groupBy(
+    const { sets = [], others = [] } = Object.groupBy(
       calls.keys(),
-      (at) => isKv && isLoneSet(pipeline, at) ? "lone" : "others",
+      (at) => isKv && isOnlyASet(pipeline, at) ? "sets" : "others",
     );
     await this.#select(redis, db);
-    await Promise.all([...inBatches(lone, () => 0, Infinity, JOINED_MAX).map(runJoined), run(others)]);
+    await Promise.all([...inBatches(sets, () => 0, Infinity, JOINED_MAX).map(runJoined), run(others)]);
     return redis;
   }
 
@@ -126,7 +126,7 @@ export class TargetServer {
 }
 
 /** Whether a command is a plain SET, and the only one on its key. Its place in the pipeline then does not matter. */
-function isLoneSet({ calls, keys }: Pipeline, at: number): boolean {
+function isOnlyASet({ calls, keys }: Pipeline, at: number): boolean {
   const call = calls[at]!;
   return call[0] === "SET" && call.length === 3 && keys[at - 1] !== keys[at] && keys[at + 1] !== keys[at];
 }

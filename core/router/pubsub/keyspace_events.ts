@@ -3,7 +3,6 @@
 import type { Client } from "../../client/api.ts";
 import type { Cancel } from "../../platform/ports.ts";
 import { Serial } from "../../platform/serial.ts";
-import { featuresOf } from "../../ring/features.ts";
 import { eventsText, lettersOf } from "../../ring/keyspace_events.ts";
 import type { Ring } from "../../ring/ring.ts";
 
@@ -68,8 +67,6 @@ export class KeyspaceEvents {
   async #send(text: string, client: Client): Promise<boolean> {
     if (this.#hasWaitingChange) return false;
     this.adopt(await client.ring());
-    // An older master does not know the call.
-    if (!featuresOf(this.#ring!).largeValues) return false;
     // The master is asked even if the value seems to hold already, since this front end may have missed a change.
     this.adopt(await client.admin.setKeyspaceEvents(text));
     if (this.#hasWaitingChange) return false;

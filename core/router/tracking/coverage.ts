@@ -116,7 +116,7 @@ export class Coverage {
     const cancel = this.clock.after(upstreams.timeoutMs, () => {
       const slot = this.#covers.values().find(({ confirmedVersion }) => confirmedVersion < version)?.slot;
       const error = upstreams.refusal(slot);
-      const reason = "its owner does not serve it, or must be upgraded first";
+      const reason = "its owner does not serve it";
       finish(error === undefined ? tryAgain(upstreams.trouble(slot, reason)) : refusal(error));
     });
     this.#waiting.add(waiter);

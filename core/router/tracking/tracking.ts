@@ -2,7 +2,7 @@
 
 import type { Args } from "../../keyspace/protocol/args.ts";
 import { keysOf, mayWrite } from "../../keyspace/redis/command.ts";
-import { MODEST_TRACKED_BYTES, PREFIX_BYTES_MAX, trackedBytes } from "../../keyspace/redis/footprint.ts";
+import { PREFIX_BYTES_MAX, trackedBytes } from "../../keyspace/redis/footprint.ts";
 import { CommandError } from "../../keyspace/protocol/reply.ts";
 import { commandNamed } from "../../keyspace/redis/table.ts";
 import { readBinary } from "../../platform/bytes.ts";
@@ -132,10 +132,6 @@ export class Tracking implements CoverageListener {
       this.#table.invalidate(key, tracker?.options.skipsOwnWrites ? tracker : undefined);
     }
     this.budget.enforce();
-    // An older node would break the stream.
-    while (this.#table.bytes > MODEST_TRACKED_BYTES && !this.upstreams.features.largeTracking) {
-      this.#table.evict(Math.ceil(this.#table.keys / 1024));
-    }
   }
 
   broadcast(tracker: LaneTracker, prefixes: readonly string[], done: Done<undefined>): void {

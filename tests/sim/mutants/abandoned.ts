@@ -11,7 +11,7 @@ export const ABANDONED_MUTANTS: readonly Mutant[] = [
     [
       "abandoned: a front end does not notice its hangs",
       "frontend/flow/hang_guard.ts",
-      'if (this.placement === "lone") return;',
+      'if (this.placement === "standalone") return;',
       "return;",
       LANDS,
     ],

@@ -32,13 +32,6 @@ const CUTS = [
     "",
     "a moment has half of a transfer",
   ]]),
-  ...foundBy("recording", "a proxy of release 0.5", [[
-    "a late cut is named before-flush",
-    "master/archiving.ts",
-    "return { id: await archiver.cutBeforeFlush(timeLeftMs(call)) };",
-    "return void archiver.nameBeforeFlush((await archiver.cutBeforeFlush(60_000))!) ?? {};",
-    "the mark lacks the flushed keys",
-  ]]),
   ...foundBy("recording", "a final mark", [
     [
       "a final mark precedes the refusal",

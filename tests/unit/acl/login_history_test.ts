@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { withLoginChange } from "../../../core/acl/login_change.ts";
-import { reasonOf } from "../../../core/platform/error_reasons.ts";
+import { reasonOf } from "../../../core/platform/errors.ts";
 import { defaultUserOf, passwordOf } from "../../../core/acl/passwords.ts";
 import { Acl } from "../../../core/acl/rules.ts";
 import { editing } from "../../../core/acl/users.ts";

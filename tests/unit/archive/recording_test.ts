@@ -5,8 +5,6 @@ import { flushesOf } from "../../../core/archive/reading/flushes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { SLICE_BYTES } from "../../../core/archive/format/slices.ts";
 import { RedisCalls, ReplyError } from "../../../core/router/calls.ts";
-import { admin } from "../../../core/rpc/messages.ts";
-import type { FlushMark } from "../../../proto/gen/kv/v1/admin.ts";
 import { audit, catalogOf } from "../../sim/archive/audit.ts";
 import { Load } from "../../sim/archive/load.ts";
 import { archived, NO_UPKEEP } from "./scenes.ts";
@@ -134,25 +132,6 @@ Deno.test("before-flush is a cut just before the flush, which does not wait for 
     [["marked", 0], [undefined, 1]],
   );
   assertEquals((await catalog.events(await catalog.first())).marks.filter(({ name }) => name !== "here"), []);
-});
-
-Deno.test("a proxy of release 0.5 names the cut before its flush itself", async () => {
-  const { scene, production, bucket, put } = await archived({ limits: NO_UPKEEP });
-  const ask = (request: FlushMark) =>
-    scene.finish(
-      production.user.world!.transport.call(production.ring!.writer, admin.markFlush, request, 2000),
-    );
-  await put("key", "marked");
-  const cut = await ask({});
-  const catalog = () => catalogOf(scene, bucket.present);
-  const marks = async () => (await (await catalog()).events(await (await catalog()).first())).marks;
-  await scene.finish(production.client.delete("key"));
-  await scene.mark();
-  assertEquals((await marks()).map(({ name }) => name), ["here", "here"]);
-  await ask(cut);
-  await scene.mark();
-  const named = (await marks()).find(({ name }) => name === "before-flush")!;
-  assertEquals((await audit(scene)).get(named.cut)!.get("0 key")?.value, "marked");
 });
 
 for (const msn of [1, 13]) {

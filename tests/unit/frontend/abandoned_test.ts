@@ -80,7 +80,7 @@ Deno.test("closed: a write that waits for the first ring never runs", async () =
 });
 
 Deno.test("closed: a write behind a WAIT never runs", async () => {
-  const { connect, outcome, stage } = await scene("lone");
+  const { connect, outcome, stage } = await scene("standalone");
   const gone = connect("wait 9 0", "rpush q gone");
   await stage.pass(500);
   leave(gone);
@@ -336,8 +336,8 @@ Deno.test("hung: a busy node drops nothing", async () => {
   assert(!client.isClosed);
 });
 
-Deno.test("hung: a lone server runs all that has arrived, as Redis does", async () => {
-  const { connect, hang, outcome } = await scene("lone");
+Deno.test("hung: a standalone server runs all that has arrived, as Redis does", async () => {
+  const { connect, hang, outcome } = await scene("standalone");
   const client = connect();
   await hang(10_000);
   leave(connect("rpush q a"));
@@ -379,7 +379,7 @@ Deno.test("outage: a blocking command that cannot wait closes its connection wit
   });
 });
 
-Deno.test("closed: behind a large command, a lone server drops only the writes of a client that has waited", async () => {
+Deno.test("closed: behind a large command, a standalone server drops only the writes of a client that has waited", async () => {
   const world = await FrontWorld.start();
   world.held = [];
   const closeAfter = async (waitedMs: number) => {

@@ -3,7 +3,6 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { decodeReply } from "../../../core/keyspace/protocol/reply.ts";
 import { layoutOfShards } from "../../../core/platform/limits.ts";
-import { Completion } from "../../../proto/gen/kv/v1/redis.ts";
 import { decodeCompletion, newUnit } from "../../../core/keyspace/redis/unit.ts";
 import { RunnableRedisUnit } from "../../../core/node/redis/runnable_unit.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
@@ -214,12 +213,11 @@ Deno.test("bundles: queued and silenced commands form none", async () => {
   assertEquals([await pipeline("CLIENT REPLY ON"), await call("GET n"), bundleSizes()], [["OK"], "2", []]);
 });
 
-Deno.test("bundles: a front end of 0.5 gets a reply for each command", () => {
+Deno.test("bundles: their replies are joined, and not sent one by one", () => {
   const unit = { ...newUnit([["SET", "a", "1"], ["SET", "b", "1"]]), multi: true, isBundle: true };
-  const run = (more = {}) =>
-    finished(new RunnableRedisUnit({ ...unit, ...more }).run(new MemoryKeyspace().context, MEMBER));
-  assertEquals(Completion.decode(run()).replies.map((reply) => readBinary(reply)), ["+OK\r\n", "+OK\r\n"]);
-  assertEquals(decodeCompletion(run({ joinsReplies: true }), unit).replies, []);
+  const runnable = new RunnableRedisUnit({ ...unit, joinsReplies: true });
+  const completion = finished(runnable.run(new MemoryKeyspace().context, MEMBER));
+  assertEquals(decodeCompletion(completion, unit).replies, []);
 });
 
 Deno.test("among shards, a connection that keeps to one forms bundles, and so do stores to all", async () => {

@@ -208,8 +208,11 @@ export class FrontWorld {
         killScripts: () => Promise.resolve(0),
         pauseExpiry: () => Promise.resolve(),
       },
-      admin: { latestRing: (): Promise<unknown> => client.ring() },
-      ring: () => Promise.resolve({ level: 1, ...ring, slots: [{ isr: [1, 2, 3] }, { isr: [1, 2] }] }),
+      admin: {
+        latestRing: (): Promise<unknown> => client.ring(),
+        setKeyspaceEvents: (keyspaceEvents: string) => Promise.resolve({ ...ring, keyspaceEvents }),
+      },
+      ring: () => Promise.resolve({ ...ring, slots: [{ isr: [1, 2, 3] }, { isr: [1, 2] }] }),
     };
     return {
       name,

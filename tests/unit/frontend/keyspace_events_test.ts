@@ -6,12 +6,12 @@ import { KvError } from "../../../core/platform/errors.ts";
 import type { Ring } from "../../../core/ring/ring.ts";
 
 /** A front end whose calls to the master wait until the test ends them. */
-async function withSlowMaster(level = 4) {
+async function withSlowMaster() {
   const world = await FrontWorld.start();
   const client = world.connect();
   const events = world.keyspaceEvents;
   const calls: ({ classes: string } & PromiseWithResolvers<Ring>)[] = [];
-  const first = { level, version: 1, keyspaceEvents: "gK" } as Ring;
+  const first = { version: 1, keyspaceEvents: "gK" } as Ring;
   let ring = first;
   events.adopt(ring);
   Object.assign(world.frontEnd.accounts.anonymous!.client, {
@@ -42,13 +42,6 @@ Deno.test("the value can be set without a master", async () => {
   await client.ask("config set notify-keyspace-events xE");
   calls[0]!.reject(new KvError("unavailable", "no active master answers"));
   assertEquals([await client.ask(), events.text], ["+OK", "xE"]);
-});
-
-Deno.test("the master is not asked during an upgrade", async () => {
-  const { events, calls, set } = await withSlowMaster(3);
-  await set("xE");
-  assertEquals(events.text, "xE");
-  assertEquals(calls, []);
 });
 
 Deno.test("the value that seems to hold goes to the master too, and is accepted without its reply", async () => {

@@ -64,8 +64,6 @@ export class Machines {
   following: Ring["following"];
   /** How long each node takes to answer. Infinity: it hangs. */
   readonly delaysMs = new Map<number, number>();
-  /** Those that run release 0.4. */
-  readonly released = new Set<number>();
 
   constructor(private readonly options: Options) {}
 
@@ -136,7 +134,7 @@ export class Machines {
       node: refOf(n),
       slots: [{ serving: n === this.owner }],
       redis: "0.0.0.0:6379",
-      announcement: this.released.has(n) ? undefined : { data, cluster, sentinelPort },
+      announcement: { data, cluster, sentinelPort },
     };
   }
 

@@ -89,10 +89,6 @@ Deno.test("Sentinel port: it names the primary, replicas that call themselves so
     "*5 slave 10.0.0.1 :6379 connected :1 +OK",
   );
   assertMatch(await machines.ask(redis.connect(), "INFO replication"), /role:slave master_host:10.0.0.1 /);
-
-  machines.released.add(3);
-  assertEquals(instancesIn(await ask("SENTINEL replicas mymaster")), ["10.0.0.2 6379 slave"]);
-  assertEquals(instancesIn(await ask("SENTINEL sentinels mymaster"))[1], "10.0.0.3 6379 sentinel");
 });
 
 Deno.test("Sentinel port: a failover is published, and the hung machine is not offered to readers", async () => {

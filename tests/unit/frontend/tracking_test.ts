@@ -355,9 +355,9 @@ for (const mode of ["", "bcast"]) {
 
     // The owner answers, but cannot know whether it has a successor.
     const { masters, nodes } = stage.cluster;
-    const lone = stage.ownerOf("k");
+    const survivor = stage.ownerOf("k");
     for (const machine of [...masters, ...nodes]) {
-      if (machine !== lone && machine !== owner) machine.kill("power");
+      if (machine !== survivor && machine !== owner) machine.kill("power");
     }
     assertMatch(await ask("", 8000), mode === "" ? /^invalidate k$/ : /^invalidate _/);
   });

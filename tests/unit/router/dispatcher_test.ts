@@ -3,7 +3,6 @@
 import { createHash } from "node:crypto";
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
-import type { Transport } from "../../../core/platform/ports.ts";
 import { BatchKind } from "../../../proto/gen/kv/v1/redis.ts";
 import { textOf } from "../fixtures/bytes.ts";
 import { world } from "./world.ts";
@@ -215,23 +214,6 @@ Deno.test("a router that the slot has forgotten goes on under a new client ID", 
     await run(connect(newRouter()).send("incr n"));
   }
   assertEquals(await call("incr n"), "7");
-});
-
-Deno.test("while older servers are in the cluster, commands are refused at once", async () => {
-  const { connect, newRouter, run, transport } = await world();
-  const atLevel2: Transport = {
-    call: (...what) => transport.call(...what),
-    listen: (address, bind) => transport.listen(address, bind),
-    close: () => {},
-    stream: (to, method, replies) =>
-      transport.stream(to, method, {
-        ...replies,
-        message: (message) => replies.message({ ...message, level: 2 }),
-      }),
-  };
-  const connection = connect(newRouter({ transport: atLevel2 }));
-  const replies = await run(Promise.all([connection.send("get a"), connection.subscribe("channel", "c")]));
-  for (const reply of replies) assertMatch(reply, /^ERR .*finish the upgrade/);
 });
 
 Deno.test("a write that needs a key of an unavailable slot is TRYAGAIN, since its own slot replies", async () => {

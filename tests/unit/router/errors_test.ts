@@ -1,6 +1,5 @@
 import { assertEquals } from "@std/assert";
-import { reasonOf } from "../../../core/platform/error_reasons.ts";
-import { KvError, readOnlyError } from "../../../core/platform/errors.ts";
+import { KvError, readOnlyError, reasonOf } from "../../../core/platform/errors.ts";
 import { loadingRefusal, otherLoader } from "../../../core/ring/loading.ts";
 import { sealedError } from "../../../core/ring/seal.ts";
 import { refusal } from "../../../core/router/errors.ts";
@@ -32,12 +31,6 @@ const CASES: readonly (readonly [redisCode: string, error: KvError])[] = [
 Deno.test("reasons: a reworded message still gives the right Redis error", () => {
   for (const [redisCode, error] of CASES) {
     assertEquals(redisCodeOf(received(error, { message: "other words" })), redisCode, error.message);
-  }
-});
-
-Deno.test("reasons: an older server's message gives the right Redis error, and today's messages are the same", () => {
-  for (const [redisCode, error] of CASES) {
-    assertEquals(redisCodeOf(received(error, { reason: undefined })), redisCode, error.message);
   }
 });
 

@@ -48,11 +48,11 @@ async function costs(workers: number, queues: number) {
 }
 
 Deno.test("many queues: idle workers cause no try, and a job a few, however many wait", async () => {
-  const lone = await costs(1, 27);
+  const single = await costs(1, 27);
   const few = await costs(20, 27);
   const many = await costs(200, 27);
   const wide = await costs(20, 270);
-  for (const { idle, busy } of [lone, few, many, wide]) {
+  for (const { idle, busy } of [single, few, many, wide]) {
     assertEquals([idle.tries, idle.records], [0, 0]);
     assert(busy.tries <= 4 * 10 && busy.records <= 8 * 10, JSON.stringify(busy));
   }

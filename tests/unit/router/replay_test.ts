@@ -7,18 +7,8 @@ import { CommandLog } from "../../../core/remote/replicaof/command_log.ts";
 import { UNIT_WEIGHT } from "../../../core/remote/replicaof/snapshot.ts";
 import { encodeReply } from "../../../core/keyspace/protocol/reply.ts";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
-import {
-  awaitBacklog,
-  Fenced,
-  isOutage,
-  readCheckpoint,
-  Replayer,
-  unfollow,
-} from "../../../core/router/replay.ts";
-import { LargeDatabases } from "../../../core/txn/worker/databases.ts";
-import { intercept } from "../txn/spies.ts";
+import { awaitBacklog, Fenced, readCheckpoint, Replayer, unfollow } from "../../../core/router/replay.ts";
 import { world } from "./world.ts";
-import { FEATURES } from "../../../core/ring/features.ts";
 
 const at = (offset: number) => ({ position: { replicationId: "r", offset, db: 0 } });
 const callsOf = (text: string) => text.split("; ").map((call) => call.split(" "));
@@ -215,18 +205,4 @@ Deno.test("stream: the end waits for what a live writer has received", async () 
     assertEquals(await run(waiting), left);
   }
   assertEquals(await run(awaitBacklog(parts)), 0, "a dead writer holds nothing up");
-});
-
-Deno.test("stream: a flush that is too large during an upgrade is an outage, and no fault of the stream", async () => {
-  const { apply, run, writer, newWriter, stage, call, client } = await replica({ msn: 13 });
-  const stream = streamOf("SET old 1; FLUSHALL; SET new 1");
-  const rings = [await run(client.ring()), ...stage.cluster.nodes.map(({ program }) => program!.ring!)];
-  {
-    using _ = intercept(LargeDatabases.prototype, "count", () => 1e9);
-    for (const ring of rings) Object.assign(ring, { level: FEATURES.floors.level - 1 });
-    assert(isOutage(await assertRejects(() => run(apply(writer, stream)), Error, "finish the upgrade")));
-    for (const ring of rings) Object.assign(ring, { level: FEATURES.floors.level });
-  }
-  await run(apply(await newWriter(), stream));
-  assertEquals(await call("MGET old new"), "nil 1");
 });

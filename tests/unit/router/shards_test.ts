@@ -1,18 +1,13 @@
 /** A cluster of shards: what stays in one needs no other, the rest is atomic, and machines come and go. */
 
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
-import { KvError } from "../../../core/platform/errors.ts";
 import { layoutOfShards } from "../../../core/platform/limits.ts";
-import { RING_REQUEST } from "../../../core/ring/document.ts";
 import { placementOf } from "../../../core/ring/placement.ts";
 import { sameRef } from "../../../core/ring/ring.ts";
-import type { Ring as RingMessage } from "../../../proto/gen/kv/v1/ring.ts";
 import type { Machine } from "../../sim/machine.ts";
 import { Stage } from "../../sim/stories/stage.ts";
-import { routing } from "../../../core/rpc/messages.ts";
-import { cluster } from "../node/cluster.ts";
 import { world } from "./world.ts";
 
 /** With three shards, these tags are in the shards 0, 1 and 2. */
@@ -55,19 +50,6 @@ Deno.test("shards: a transaction over all shards is seen by the native client an
     assertEquals(await run(client.add(key, 1)).then(() => call(`get ${key}`)), "12");
   }
   assertEquals(await call(`mget ${keys.join(" ")}`), "12 12 12");
-});
-
-Deno.test("shards: a client that does not know them is told to upgrade, and gets the ring of any other cluster", async () => {
-  const shards = await cluster(layoutOfShards(3));
-  const ask = ({ run, transport, ownerAddress }: typeof shards, request = {}) =>
-    run(transport.call(ownerAddress("k"), routing.getRing, request, 1000));
-  await assertRejects(() => ask(shards), KvError, "upgrade the client");
-  assertEquals((await ask(shards, RING_REQUEST)).settings?.hash, "crc16");
-  const watch = Promise.withResolvers<unknown>();
-  const replies = { message: (ring: RingMessage) => watch.resolve(ring), closed: watch.reject };
-  shards.transport.stream(shards.ownerAddress("k"), routing.watchRing, replies).send({ aboveVersion: 0 });
-  await assertRejects(() => shards.run(watch.promise), KvError, "upgrade the client");
-  assertEquals((await ask(await cluster({ msn: 13 }))).settings?.hash, "fnv1a32");
 });
 
 /** A cluster whose data nodes start one by one. */

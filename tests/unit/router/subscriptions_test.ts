@@ -105,8 +105,6 @@ for (const msn of [1, 13]) {
     assertEquals(await events(), ["keymiss x", "keymiss y", "keymiss z"]);
     await call("get a; del a; hget a f; incr new");
     assertEquals(await events(), ["del a", "keymiss a"]);
-    assertEquals(await run(connect().send("del b", { isFlush: true })), "1");
-    assertEquals(await events(), []);
   });
 }
 

@@ -11,10 +11,8 @@ import { type FollowerParts, keepFollowing } from "../retries.ts";
 import { addressOf, type Endpoint } from "../../endpoint.ts";
 import { shardFinder } from "../../redis/hash_slots.ts";
 import type { Client } from "../../../client/api.ts";
-import { KvError } from "../../../platform/errors.ts";
 import { Serial } from "../../../platform/serial.ts";
 import { readCheckpoint, type Replayer } from "../../../router/replay.ts";
-import { supports } from "../../../ring/features.ts";
 
 export interface ClusterFollowerOptions extends FollowerParts {
   /** The node that the user has named, with the login and the certificates for all nodes. */
@@ -29,14 +27,7 @@ export async function clusterReplayer(
   survey: Survey,
   replaces: boolean,
 ): Promise<Replayer> {
-  const ring = await client.ring();
-  const { following } = ring;
-  if (!supports(ring, "clusterFollowing")) {
-    throw new KvError(
-      "refused",
-      "following a Redis Cluster needs every server to run this version: finish the upgrade (see kv status)",
-    );
-  }
+  const { following } = await client.ring();
   const resumes = following !== undefined &&
     isOfCluster(await readCheckpoint(replayParts(client).backend), survey);
   if (!resumes && survey.doubt !== undefined) throw survey.doubt;
