@@ -9,7 +9,7 @@ import { KvError } from "../../../core/platform/errors.ts";
 import { layoutOfShards, SHARDS_MAX } from "../../../core/platform/limits.ts";
 import { HASH_SLOTS, hashSlotOf, hashSlotsOf, shardOfHashSlot } from "../../../core/ring/hash_slots.ts";
 import { fnv1a32Binary, slotOfBytes, slotOfHashed, slotOfKey } from "../../../core/ring/keys.ts";
-import { checkSameSettings, clusterSettingsOf, createRing } from "../../../core/ring/ring.ts";
+import { checkSameSettings, clusterSettingsOf } from "../../../core/ring/ring.ts";
 import { slotOfName } from "../../../core/txn/delegation/names.ts";
 
 const settingsOf = (flags: Record<string, string>) => clusterSettingsOf(configOf(new Map(), flags));
