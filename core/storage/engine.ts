@@ -526,7 +526,11 @@ export class Engine {
 
   /** Marks the replica as corrupt because it differs from the others, although its checksums are valid. */
   distrust(slot: number, reason: string): void {
-    this.recovered.entries.damaged(this.#slot(slot), { file: this.options.directory, offset: 0, reason });
+    this.recovered.entries.markSlotCorrupt(this.#slot(slot), {
+      file: this.options.directory,
+      offset: 0,
+      reason,
+    });
   }
 
   sessions(slot: number): ClientSessions {
@@ -539,7 +543,7 @@ export class Engine {
 
   /** The read-write lock of the data file for keys with this hash. */
   lockOf(hash: number): FileLock {
-    return this.recovered.files.shardOf(hash).lock;
+    return this.recovered.files.partitionOf(hash).lock;
   }
 
   /** Takes a checkpoint of a state no older than this call. Throws KvError `disk-full` or `unavailable`. */

@@ -162,7 +162,7 @@ function judgeSuspects(
       const damage = { file: file.path, offset: record.offset, reason: "the value of a record is corrupt" };
       log("warn", "corrupt data file", damage);
       const row = entries.liveRow(slot, file, record);
-      if (row >= 0 && !superseded.has(row)) entries.corrupt(slot, row, damage.reason);
+      if (row >= 0 && !superseded.has(row)) entries.markRowCorrupt(slot, row, damage.reason);
     }
   }
 }

@@ -335,10 +335,10 @@ export class IncomingSnapshot {
     try {
       known(this.#file, "the file with the parts").read(part, at);
       if (crc32(part) === checksum) return part;
-      this.#damaged(at, "a part of a snapshot is broken");
+      this.#markCorrupt(at, "a part of a snapshot is broken");
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      this.#damaged(at, error.message);
+      this.#markCorrupt(at, error.message);
     }
     return NOTHING;
   }
@@ -352,12 +352,12 @@ export class IncomingSnapshot {
     const row = entries.rowOf(slot, spaceIn(tag), key);
     const found = row < 0 ? 0 : entries.places.version(row);
     if (found !== version) {
-      this.#damaged(0, `the copy has version ${found} of a key instead of version ${version}`);
+      this.#markCorrupt(0, `the copy has version ${found} of a key instead of version ${version}`);
     }
     return row;
   }
 
-  #damaged(offset: number, reason: string): void {
-    this.parts.entries.damaged(this.slot, { file: this.path, offset, reason });
+  #markCorrupt(offset: number, reason: string): void {
+    this.parts.entries.markSlotCorrupt(this.slot, { file: this.path, offset, reason });
   }
 }

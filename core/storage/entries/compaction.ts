@@ -6,7 +6,7 @@ import { throttleAfter } from "../../platform/own_time.ts";
 import { DiskError, type World } from "../../platform/ports.ts";
 import type { DiskBudget } from "../disk_budget.ts";
 import type { DataFile } from "./data_file.ts";
-import type { DataFiles, Shard } from "./data_files.ts";
+import type { DataFiles, Partition } from "./data_files.ts";
 import {
   DATA_HEAD_BYTES,
   dataChecksum,
@@ -90,14 +90,14 @@ export class Compaction {
   }
 
   /** Returns the data file to compact next, if one is due and there is disk space for it. */
-  #next(): Shard | undefined {
+  #next(): Partition | undefined {
     const isDue = this.#pressure() >= 1;
-    let next: Shard | undefined = undefined;
+    let next: Partition | undefined = undefined;
     let most: number = 0;
-    for (const shard of this.parts.files.shards) {
-      const priority = this.#priority(shard, isDue);
-      if (priority > most && this.#hasSpace(shard)) {
-        next = shard;
+    for (const partition of this.parts.files.partitions) {
+      const priority = this.#priority(partition, isDue);
+      if (priority > most && this.#hasSpace(partition)) {
+        next = partition;
         most = priority;
       }
     }
@@ -108,7 +108,7 @@ export class Compaction {
    * Returns a data file's priority for compaction: the bytes of garbage that a rewrite would reclaim, Infinity if it is
    * urgent, and 0 if it is not due.
    */
-  #priority({ older, current }: Shard, isDue: boolean): number {
+  #priority({ older, current }: Partition, isDue: boolean): number {
     const file = older ?? current;
     if (file === undefined || file.size === 0 || this.#isEvidence(file)) return 0;
     // Removing a file without live records costs nothing, and frees the disk space of dropped slots.
@@ -152,17 +152,17 @@ export class Compaction {
    * `reserveBytes` free, for the checkpoint. That is less than deletes must leave, or else a disk that puts and deletes
    * have filled would stay full.
    */
-  #hasSpace({ older, current }: Shard): boolean {
+  #hasSpace({ older, current }: Partition): boolean {
     const { disk, directory, reserveBytes } = this.parts;
     const bytes = (older ?? current)?.liveBytes ?? 0;
     return bytes === 0 || disk.freeBytes(directory) > bytes + reserveBytes / 4;
   }
 
   /** Rewrites one data file. Returns false if the work was postponed; the next run continues it. */
-  async #compact(shard: Shard): Promise<boolean> {
+  async #compact(partition: Partition): Promise<boolean> {
     const { files, clock, entries, slots, budget, progressed } = this.parts;
-    const older = shard.older ?? files.renew(shard);
-    const current = files.currentOf(shard);
+    const older = partition.older ?? files.renew(partition);
+    const current = files.currentOf(partition);
     const scan = new DataScan(older);
     const live = this.#liveOffsets(older);
     while (older.liveBytes > 0) {
@@ -170,9 +170,9 @@ export class Compaction {
       skipGarbage(scan, live);
       await scan.prefetch(this.parts.compactStepBytes);
       // Check at every step, because clients keep writing.
-      if (this.#stopped || !this.#hasSpace(shard)) return false;
+      if (this.#stopped || !this.#hasSpace(partition)) return false;
       const startMs = clock.monotonicMs();
-      const more = await shard.lock.writing(() => this.#step(shard, scan, live));
+      const more = await partition.lock.writing(() => this.#step(partition, scan, live));
       progressed(scan.offset - startOffset);
       if (current.unsyncedBytes >= SYNC_EVERY_BYTES) await current.sync();
       if (!more) break;
@@ -180,14 +180,14 @@ export class Compaction {
     }
     if (older.liveBytes > 0) {
       // Some live records could not be read, so the file stays.
-      entries.damagedIn(slots, older);
+      entries.markRangeCorrupt(slots, older);
       return false;
     }
     // Sync before taking the lock, so that gets and puts wait only for the sync of the last few appends.
     await current.sync();
-    await shard.lock.writing(async () => {
+    await partition.lock.writing(async () => {
       await current.sync();
-      files.dropOlder(shard);
+      files.dropOlder(partition);
     });
     return true;
   }
@@ -208,18 +208,18 @@ export class Compaction {
    * Reads the next few records of the file being compacted, and moves the live ones to the new file. Returns false at
    * the end of the file.
    */
-  #step(shard: Shard, scan: DataScan, live: number[]): boolean {
+  #step(partition: Partition, scan: DataScan, live: number[]): boolean {
     const until = scan.offset + this.parts.compactStepBytes;
     while (scan.offset < until) {
       const record = scan.next();
       if (record === undefined) return false;
-      if (record.kind === PUT) this.#move(shard, scan.file, record);
+      if (record.kind === PUT) this.#move(partition, scan.file, record);
       skipGarbage(scan, live);
     }
     return true;
   }
 
-  #move(shard: Shard, older: DataFile, record: ScannedData): void {
+  #move(partition: Partition, older: DataFile, record: ScannedData): void {
     const { entries, slots, files } = this.parts;
     const slot = slots[record.slot];
     if (slot === undefined) return;
@@ -229,7 +229,7 @@ export class Compaction {
     let { bytes } = record;
     if (bytes.length === 0) older.fillReadable(bytes = new Uint8Array(length), record.offset);
     if (dataChecksum(bytes) !== record.checksum) return;
-    const current = files.currentOf(shard);
+    const current = files.currentOf(partition);
     const offset = current.append(
       settled(bytes, DATA_HEAD_BYTES + record.keyBytes, current.seed, current.size),
     );

@@ -7,10 +7,10 @@ import { BLOCK_BYTES, DataFile } from "./data_file.ts";
 import { seedOf } from "./data_record.ts";
 
 /**
- * One of the data files over which keys are spread by hash, and not a shard of the cluster. It has a lock, and one file
- * on disk (a generation), or two while it is being compacted.
+ * One of the parts into which a node's keys are divided by hash, across all slots. It has a lock, and one data file (a
+ * generation), or two while it is being compacted.
  */
-export interface Shard {
+export interface Partition {
   readonly index: number;
   readonly lock: FileLock;
   /** The file on disk that receives all appends. */
@@ -55,8 +55,8 @@ class StretchReader {
  * A node's data files. Compaction rewrites a file under a new generation: `files/2/0.7` is generation 7 of file 2/0.
  */
 export class DataFiles {
-  readonly shards: readonly Shard[];
-  readonly #byHash: readonly Shard[];
+  readonly partitions: readonly Partition[];
+  readonly #byHash: readonly Partition[];
   readonly #byId: (DataFile | undefined)[] = [];
   readonly locks: LockCount = { held: 0 };
   readonly stretches = new StretchReader();
@@ -70,12 +70,12 @@ export class DataFiles {
     readonly levels: number,
   ) {
     const none = { current: undefined, older: undefined };
-    this.shards = Array.from(
+    this.partitions = Array.from(
       { length: fileCount(levels) },
       (_, index) => ({ index, lock: new FileLock(this.locks), ...none }),
     );
     // A key's file depends only on its hash modulo the number of files.
-    this.#byHash = this.shards.map((_, hash) => this.shards[fileIndex(hash, levels)]!);
+    this.#byHash = this.partitions.map((_, hash) => this.partitions[fileIndex(hash, levels)]!);
     this.#makeDirectories();
   }
 
@@ -88,16 +88,13 @@ export class DataFiles {
     return this.#byId[id] !== undefined;
   }
 
-  shardOf(hash: number): Shard {
+  partitionOf(hash: number): Partition {
     return this.#byHash[(hash >>> 0) % this.#byHash.length >>> 0]!;
   }
 
-  /**
-   * Returns the file on disk to which this data file's records are appended, and creates it if there is none. A `Shard`
-   * here is a data file, not a slot.
-   */
-  currentOf(shard: Shard): DataFile {
-    return shard.current ??= this.#newFile(shard.index, 1, 0);
+  /** Returns the file to which the partition's records are appended, and creates it if there is none. */
+  currentOf(partition: Partition): DataFile {
+    return partition.current ??= this.#newFile(partition.index, 1, 0);
   }
 
   /**
@@ -105,38 +102,38 @@ export class DataFiles {
    * generations, the old copy and the new: call this for the older one first.
    */
   restore(index: number, generation: number, size: number): DataFile {
-    const shard = this.shards[index]!;
+    const partition = this.partitions[index]!;
     const file = this.#newFile(index, generation, size);
-    shard.older = shard.current;
-    shard.current = file;
+    partition.older = partition.current;
+    partition.current = file;
     return file;
   }
 
   /**
-   * Begins a compaction: creates a new file (the next generation) for the shard's appends. Returns the previous file,
+   * Begins a compaction: creates a new file (the next generation) for the partition's appends. Returns the previous file,
    * whose live records must be moved into it.
    */
-  renew(shard: Shard): DataFile {
-    assert(shard.older === undefined, "a file is renewed when its older generation is gone");
-    const older = shard.older = known(shard.current, "the generation to be renewed");
-    shard.current = this.#newFile(shard.index, older.generation + 1, 0);
+  renew(partition: Partition): DataFile {
+    assert(partition.older === undefined, "a file is renewed when its older generation is gone");
+    const older = partition.older = known(partition.current, "the generation to be renewed");
+    partition.current = this.#newFile(partition.index, older.generation + 1, 0);
     return older;
   }
 
   /**
-   * Ends a compaction: retires the shard's previous file, which has no live record left. It is deleted once no
+   * Ends a compaction: retires the partition's previous file, which has no live record left. It is deleted once no
    * checkpoint names it.
    */
-  dropOlder(shard: Shard): void {
-    const older = known(shard.older, "the generation that was compacted");
-    shard.older = undefined;
+  dropOlder(partition: Partition): void {
+    const older = known(partition.older, "the generation that was compacted");
+    partition.older = undefined;
     this.#byId[older.id] = undefined;
     this.#dropped.push(older);
   }
 
-  /** Yields all files in use, each shard's older generation before its current one. */
+  /** Yields all files in use, each partition's older generation before its current one. */
   *files(): Generator<DataFile> {
-    for (const { older, current } of this.shards) {
+    for (const { older, current } of this.partitions) {
       if (older !== undefined) yield older;
       if (current !== undefined) yield current;
     }
@@ -188,7 +185,9 @@ export class DataFiles {
 
   /** The directories that contain data files. */
   #directories(): Set<string> {
-    const paths = this.shards.map(({ index }) => `${this.directory}/${fileIndexPath(index, this.levels)}`);
+    const paths = this.partitions.map(({ index }) =>
+      `${this.directory}/${fileIndexPath(index, this.levels)}`
+    );
     return new Set(paths.map((path) => path.slice(0, path.lastIndexOf("/"))));
   }
 

@@ -114,7 +114,7 @@ export class Scrub {
       offset: 0,
       reason: "live records are missing from the data files",
     };
-    for (const slot of slots) if (this.#unseen[slot.slot] !== 0) entries.damaged(slot, damage);
+    for (const slot of slots) if (this.#unseen[slot.slot] !== 0) entries.markSlotCorrupt(slot, damage);
   }
 
   /** The file to continue with. Skips files that are known to be corrupt, or that were compacted away. */
@@ -157,7 +157,7 @@ export class Scrub {
     if (intact) return this.#markSeen(slot, row);
     file.damaged = true;
     if (entries.supersededRows(slot).has(row)) return;
-    entries.corrupt(slot, row, "the checksum of a record does not match");
+    entries.markRowCorrupt(slot, row, "the checksum of a record does not match");
   }
 
   /** Reports a corrupt range, and marks the live records in it. */
@@ -165,6 +165,6 @@ export class Scrub {
     const { entries, slots, log } = this.parts;
     const { offset, end } = range;
     log("warn", `corrupt data file: ${whyBroken(range)}`, { file: file.path, offset });
-    entries.damagedIn(slots, file, offset, end);
+    entries.markRangeCorrupt(slots, file, offset, end);
   }
 }
