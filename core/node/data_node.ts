@@ -187,7 +187,7 @@ export class DataNode {
     return this.#slots.indexes;
   }
 
-  /** Returns the way by which the loader of a lone server, in this process, stores rows that it has built. */
+  /** Returns the way by which the loader of a standalone server, in this process, stores rows that it has built. */
   fillerFor(loader: string, timeoutMs: number): Filler {
     const { config, world: { clock } } = this.options;
     const { engine, ownership } = this.#slots;
@@ -470,7 +470,7 @@ export class DataNode {
     this.#saved.save(ring);
     ownership.adopt(ring);
     this.#slots.eviction.adopt(ring);
-    this.#slots.search.adopt(ring);
+    this.#slots.search.ringChanged();
     this.#checkReady();
     this.#noteRejoined();
   }

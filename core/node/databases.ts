@@ -59,12 +59,11 @@ export class Databases {
   }
 
   async scan(request: ScanRequest, caller: Caller, call: Call): Promise<ScanReply> {
-    const { slots, db, count, position, flush } = request;
+    const { slots, db, count, position } = request;
     const { clock, settings } = this.engine.options;
     checkSlots(slots, settings.msn);
     checkDatabase(db);
     if (count === 0) throw new KvError("invalid", "a scan needs a count above 0");
-    if (flush) checkFlush(caller, ["flushdb", "flushall"]);
     // A slot is settled at its start only. A key that is created later need not be found.
     const settle = (slot: number) =>
       slot === slots[0] && position > 0
@@ -221,8 +220,8 @@ export function patienceOf(call: Call, clock: Clock): () => boolean {
 }
 
 /**
- * Throws `forbidden` unless the caller may flush. The node checks that itself, because a front end may have older
- * rules, or none.
+ * Throws `forbidden` unless the caller may flush. The node checks that itself, because a front end may have
+ * outdated rules, or none.
  */
 function checkFlush(caller: Caller, commands: readonly string[]): void {
   const rights = permissionsOf(caller);
@@ -276,7 +275,7 @@ class Page implements ScanReply {
   visit(key: string, type: string, isExpired: boolean): void {
     const { request } = this;
     this.visited++;
-    if (isExpired && !request.flush) return;
+    if (isExpired) return;
     if (request.type !== undefined && request.type !== type.toLowerCase()) return;
     this.#candidates.push(key);
   }

@@ -107,7 +107,7 @@ interface FillerParts {
 type PackedEffect = Effect & { readonly packed: PackedKey };
 
 /**
- * Stores the keys that the loader of a lone server has built, straight into the logs of their slots.
+ * Stores the keys that the loader of a standalone server has built, straight into the logs of their slots.
  *
  * It needs neither grants nor pins: the cluster admits only the loader, who must not use a key by commands before it
  * has been appended here, nor add it here afterwards. A key's row follows its pages, but may lie in a later record. So

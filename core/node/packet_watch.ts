@@ -3,7 +3,6 @@
  * heartbeats pass it, while one large write holds up its stream for good.
  */
 
-import { KvError } from "../platform/errors.ts";
 import type { OwnTime } from "../platform/own_time.ts";
 import type { Address, Services, World } from "../platform/ports.ts";
 import { keyOf, type NodeRef, type RingMember, sameRef } from "../ring/ring.ts";
@@ -98,11 +97,11 @@ export class PacketWatch {
     }
   }
 
-  /** Whether a large message gets to the address and back. A node of release 0.5 refuses it, and counts as reached. */
+  /** Whether a large message gets to the address and back. */
   echoes(address: Address): Promise<boolean> {
     return this.parts.transport.call(address, cluster.echo, PADDING, ECHO_TIMEOUT_MS).then(
       () => true,
-      (error) => error instanceof KvError && error.code === "refused",
+      () => false,
     );
   }
 

@@ -6,7 +6,6 @@ import { isBookkeeping } from "../keyspace/stamps.ts";
 import {
   ALL_HIGH_DATABASES,
   type Effect,
-  isModuleType,
   keyOfName,
   type RowName,
   rowName,
@@ -14,15 +13,12 @@ import {
   Space,
   spaceOfName,
 } from "../keyspace/rows.ts";
-import { hasDeadlines, shiftDeadlines } from "../keyspace/tree/deadlines.ts";
-import { stubIn } from "../keyspace/tree/stub.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import type { Caller } from "../platform/ports.ts";
 import { firstWhere } from "../platform/search.ts";
 import { ALL_LOW_DATABASES, checkDatabase, isHighDatabase, spaceNumber } from "../platform/spaces.ts";
-import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import type { Engine } from "../storage/engine.ts";
 import type { Entry } from "../storage/entries/entries.ts";
@@ -34,12 +30,10 @@ const EMPTY = new Uint8Array(0);
 
 interface ViewParts {
   readonly engine: Engine;
-  readonly ownership: Pick<Ownership, "clocks">;
 }
 
 /**
  * Selects and converts rows for one client, as its first request has asked. It knows nothing of the watch's progress.
- * A backup that is too old to read a row gets an error, so that it never lacks data silently.
  */
 export class WatchView {
   /** The range that the caller's rights were checked for. No key outside it is ever sent. */
@@ -50,18 +44,6 @@ export class WatchView {
   readonly #types: boolean;
   /** Whether the client gets collections as they are stored, with their pages. A backup does. */
   readonly pages: boolean;
-  /**
-   * Whether the client, a backup, understands the stored form of long values: strings and pages whose bytes are spread
-   * over several rows.
-   */
-  readonly #longValues: boolean;
-  /**
-   * Whether the client takes the expiry times of hash fields as they are stored, by the slot's clock, and converts them
-   * itself.
-   */
-  readonly #storedDeadlines: boolean;
-  /** Whether the client can read rows of high databases, and the stored rows of the modules' types. */
-  readonly #wideTags: boolean;
   /** Whether the client watches all Redis databases from 16 up, in addition to the namespaces that `spaces` lists. */
   readonly hasHighDatabases: boolean;
   /**
@@ -72,7 +54,7 @@ export class WatchView {
 
   /** Throws if the request is invalid, or the caller may not read its range. */
   constructor(private readonly parts: ViewParts, private readonly caller: Caller, request: WatchRequest) {
-    const { from, until, anyOrder, types, db = 0, rows, pages, longValues } = request;
+    const { from, until, anyOrder, types, db = 0, rows, pages } = request;
     const refusal = this.caller.refusalOfAll(from, until);
     if (refusal !== undefined) throw refusal;
     this.from = boundOf(from);
@@ -87,9 +69,6 @@ export class WatchView {
       throw new KvError("invalid", "a watch of pages must cover all keys of all databases");
     }
     this.pages = pages === true;
-    this.#longValues = longValues === true;
-    this.#storedDeadlines = request.storedDeadlines === true;
-    this.#wideTags = request.wideTags === true;
     this.hasHighDatabases = rows === true;
     checkDatabase(db);
     this.spaces = !rows ? [db] : pages ? [...KEY_SPACES, Space.Pages] : KEY_SPACES;
@@ -125,7 +104,7 @@ export class WatchView {
     return key >= this.from && (this.until === "" || key < this.until);
   }
 
-  /** Throws if the client is a backup that knows only strings, and the slot has other data. */
+  /** Throws if the client takes only strings, in any order, and the slot has other data. */
   checkReadable(slot: number): void {
     if (this.anyOrder && !this.#types) checkOnlyStrings(this.parts.engine, slot);
   }
@@ -136,7 +115,7 @@ export class WatchView {
    */
   changeOf({ space, key, row: stored, expired }: Effect, version: number, owner: SlotOwner): Change {
     const row = stored && this.shown(owner.slot, space, key, { ...stored, version });
-    const where = this.numberOf(owner.slot, space);
+    const where = wireSpace(space);
     if (row === undefined || !this.shows(row.type)) {
       return {
         key: bytesFromBinary(key),
@@ -152,13 +131,6 @@ export class WatchView {
     return Object.assign(entry, { deleted: false, expired: false, space: where });
   }
 
-  /** The number that stands for a space on the wire; undefined for database 0. Throws if the client is too old for it. */
-  numberOf(slot: number, space: number): number | undefined {
-    const isUnreadable = isHighDatabase(space) && this.hasHighDatabases && !this.#wideTags;
-    if (isUnreadable) throw unreadable(slot, "keys in databases from 16 up");
-    return space === 0 ? undefined : spaceNumber(space);
-  }
-
   /**
    * Converts a row to an entry of the listing. A backup also gets the expiry time itself, since it may read the reply
    * much later.
@@ -171,14 +143,7 @@ export class WatchView {
 
   /** The row as this client gets it. */
   shown(slot: number, space: number, key: string, row: Entry): Entry {
-    if (!this.pages) return flattened(this.parts.engine, { slot, space, key }, row);
-    const isLong = space === Space.Pages ? stubIn(row.value) !== undefined : row.type === RowType.PagedString;
-    if (isLong && !this.#longValues) throw unreadable(slot, "long Redis values");
-    if (isModuleType(row.type) && !this.#wideTags) throw unreadable(slot, "JSON documents or Bloom filters");
-    if (key === "" && !this.#longValues) throw unreadable(slot, "an empty key");
-    if (this.#storedDeadlines || !hasDeadlines(row)) return row;
-    if (!this.#longValues) throw unreadable(slot, "TTLs on hash fields");
-    return shiftDeadlines(row, -this.parts.ownership.clocks.offsetMs(slot));
+    return this.pages ? row : flattened(this.parts.engine, { slot, space, key }, row);
   }
 
   shows(type: RowType): boolean {
@@ -194,9 +159,14 @@ export function boundOf(bytes: Uint8Array): string {
   throw new KvError("too-large", message);
 }
 
+/** The number that stands for a space on the wire; undefined for database 0. */
+export function wireSpace(space: number): number | undefined {
+  return space === 0 ? undefined : spaceNumber(space);
+}
+
 /**
- * Throws if the slot has anything but strings in database 0. Older versions of `kv backup` read a slot with an
- * unordered watch, and their backup must not silently lack data.
+ * Throws if the slot has anything but strings in database 0. An unordered watch serves to copy a slot, and the copy
+ * must not silently lack data.
  */
 function checkOnlyStrings(engine: Engine, slot: number): void {
   const { keys, collections } = engine.slot(slot);
@@ -207,8 +177,7 @@ function checkOnlyStrings(engine: Engine, slot: number): void {
 }
 
 function unreadable(slot: number, what: string): KvError {
-  const message = `slot ${slot} has ${what}, which this client cannot read; ` +
-    "make the backup with a newer version of kv";
-  // Older versions retry every other code.
+  const message = `slot ${slot} has ${what}, which a watch in any order would leave out; ` +
+    "set `types` or `rows` in the request";
   return new KvError("forbidden", message, { slot });
 }

@@ -3,7 +3,7 @@
 import { Superseded } from "./paged_strings.ts";
 import type { Settle } from "./settle.ts";
 import { StreamCut, termAt } from "./stream_cut.ts";
-import { boundOf, WatchView } from "./watch_view.ts";
+import { boundOf, WatchView, wireSpace } from "./watch_view.ts";
 import { type RowName, rowName } from "../keyspace/rows.ts";
 import { known } from "../platform/assert.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
@@ -535,7 +535,7 @@ class WatchStream implements Incoming<WatchRequest> {
       }
       const listed = view.isInRange(key) ? this.#listedRow(watch, space, key, owner) : undefined;
       if (listed !== undefined) {
-        entries.push(space === 0 ? listed : { ...listed, space: view.numberOf(watch.slot, space) });
+        entries.push(space === 0 ? listed : { ...listed, space: wireSpace(space) });
       }
       budget.spend(key.length + (listed?.value.length ?? 0));
     }

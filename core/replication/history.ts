@@ -19,8 +19,8 @@ export function sharedLsn(ours: History, theirs: History): number | undefined {
 }
 
 /**
- * Returns the LSN up to which neither of two replicas' logs has a term, as with records from before ring level 5. Up to
- * there, the logs can be compared only by their epoch numbers.
+ * Returns the LSN up to which neither of two replicas' logs has a term, as in a log that was stored before 0.5. Up
+ * to there, the logs can be compared only by their epoch numbers.
  */
 export function beforeTermsLsn(ours: History, theirs: History): number {
   return Math.min(endOfTerm(ours, -1), endOfTerm(theirs, -1));

@@ -6,7 +6,6 @@ import type { Cancel, World } from "../platform/ports.ts";
 import { spaceNumber, spaceWithNumber } from "../platform/spaces.ts";
 import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import type { Ownership } from "./ownership.ts";
-import { supports } from "../ring/features.ts";
 import { followersOf, placementOf } from "../ring/placement.ts";
 import { addressOf, checkMeant, type NodeRef, type Ring } from "../ring/ring.ts";
 import { cluster } from "../rpc/server_messages.ts";
@@ -73,15 +72,13 @@ export class Mender {
 
   async #mendSlot(ring: Ring, slot: number): Promise<void> {
     const { engine, self } = this.parts;
-    const { owner, isr } = ring.slots[slot]!;
+    const { owner } = ring.slots[slot]!;
     const isOther = ({ id }: NodeRef) => id !== self.id;
     const sources = [...owner ? [owner] : [], ...followersOf(ring, slot, placementOf(ring))].filter(isOther);
     const asked = new Set(engine.slot(slot).corruptRows.values());
     for (const node of sources) await this.#fetchFrom(ring, node, slot);
     if (this.#isStopped) return;
     for (const row of engine.slot(slot).corruptRows.values().filter((each) => asked.has(each))) {
-      // An older release sends no single rows, so the whole replica is replaced.
-      if (!supports(ring, "largeValues") && isr.some(isOther)) return engine.distrust(slot, row.reason);
       row.isLost = sources.length === 0 || this.#askedInVain.has(row);
       this.#askedInVain.add(row);
     }

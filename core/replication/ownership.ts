@@ -12,7 +12,6 @@ import type { GrantedLeases } from "./owner_lease.ts";
 import { Readers } from "./readers.ts";
 import { type OwnerParts, SlotOwner } from "./slot_owner.ts";
 import { SlotClocks } from "./slot_clocks.ts";
-import { supports } from "../ring/features.ts";
 import { addressOf, type NodeRef, type Ring, sameRef, type SlotEntry } from "../ring/ring.ts";
 import type { Engine, SlotView } from "../storage/engine.ts";
 import type { SalvageReport } from "../../proto/gen/kv/v1/admin.ts";
@@ -288,10 +287,9 @@ export class Ownership implements GrantedLeases {
     }
     // A forced owner: whatever this replica has becomes the start of the lineage.
     if (committedEpoch < lineage || this.salvages.isRunning(slot)) {
-      const ring = known(this.#ring, "the ring that gives the slot to this process");
       // It may not have followed the former owner, and then has promised nothing that covers the leases of readers.
       if (!this.parts.isAlone) this.grantLease(slot, this.parts.clock.monotonicMs());
-      return void this.salvages.begin(slot, lineage, supports(ring, "termHistory"));
+      return void this.salvages.begin(slot, lineage);
     }
     if (damage !== undefined) return;
     assert(busy === undefined, "an in-sync replica is never replaced");
@@ -360,14 +358,14 @@ class Salvages {
   }
 
   /** Makes this node's replica the slot's state at the start of the lineage. */
-  async begin(slot: number, lineage: number, startsTerm: boolean): Promise<void> {
+  async begin(slot: number, lineage: number): Promise<void> {
     if (this.#running.has(slot)) return;
     this.#running.add(slot);
     try {
       const before = this.engine.slot(slot);
       const { lastEpoch, lastLsn } = before;
       const unusable = whyUnusable(before);
-      const { kept, lost, damaged } = await this.engine.rescue.salvage(slot, lineage, startsTerm);
+      const { kept, lost, damaged } = await this.engine.rescue.salvage(slot, lineage);
       const keysOf = (names: readonly string[]) =>
         reported(names).map((name) => bytesFromBinary(keyOfName(name)));
       const dbsOf = (names: readonly string[]) => reported(names).map((name) => spaceOfName(name));

@@ -552,7 +552,7 @@ export function forkOf(ours: KnownLog, theirs: SlotPosition): number | undefined
 }
 
 /**
- * For records from before ring level 5. If two logs have the same epoch at the same LSN, they are the same up to
+ * For stored records without a term. If two logs have the same epoch at the same LSN, they are the same up to
  * there, unless the coordinator was rolled back. See Ongaro and Ousterhout, Raft, section 5.3, and Kafka's KIP-101.
  */
 function forkByEpochs(ours: KnownLog, theirs: SlotPosition, atMostLsn: number): number | undefined {

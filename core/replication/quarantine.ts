@@ -22,7 +22,7 @@ export interface Surplus {
 
 /**
  * Compares a replica with its owner, and returns undefined if deleting it would lose nothing. `owner` is undefined if
- * an older version of kv owns the slot, or the owner has not been asked.
+ * the owner has not been asked.
  */
 export function surplusOf(log: SlotView, recorded: Recorded, owner?: History): Surplus | undefined {
   const own = historyOf(log);

@@ -4,7 +4,6 @@ import type { InSyncSet } from "./in_sync_set.ts";
 import type { LeaseParts, OwnerLease } from "./owner_lease.ts";
 import type { Owner, Progress, ReadGrantor } from "./progress.ts";
 import { Readers } from "./readers.ts";
-import { featuresOf } from "../ring/features.ts";
 import { type NodeRef, type Ring, sameRef } from "../ring/ring.ts";
 import type { GrantedReads } from "../../proto/gen/kv/v1/cluster.ts";
 
@@ -108,7 +107,7 @@ export class ReadGrants implements ReadGrantor {
  * if there are none.
  */
 export function grantReads(copies: readonly Progress[], ring: Ring | undefined): GrantedReads | undefined {
-  if (ring === undefined || !featuresOf(ring).readLeases) return undefined;
+  if (ring === undefined) return undefined;
   let granted: GrantedReads | undefined;
   for (const follower of copies) {
     const { readRequest, owner } = follower;

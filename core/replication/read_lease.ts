@@ -7,7 +7,6 @@ import { isWithinLease } from "./owner_lease.ts";
 import type { Ownership } from "./ownership.ts";
 import type { Engine } from "../storage/engine.ts";
 import type { Heartbeat, ReadRequest } from "../../proto/gen/kv/v1/cluster.ts";
-import { ASSUME_OLDEST, featuresOf } from "../ring/features.ts";
 
 /** A node asks for leases for this long after its last reader. Without readers, its death then delays no write. */
 export const WANTED_MS = 10_000;
@@ -140,11 +139,11 @@ export class ReadLeases {
    */
   heard(stream: StreamReads, heartbeat: Heartbeat, isStopping: boolean): ReadRequest | undefined {
     if (!this.isEnabled) return undefined;
-    const { clock, ownership: { ring, promiseMs } } = this.parts;
+    const { clock, ownership: { promiseMs } } = this.parts;
     const now = { ms: clock.monotonicMs(), wallMs: clock.wallMs() };
     if (this.#hadReader) this.#wantedUntilMs = now.ms + WANTED_MS;
     this.#hadReader = false;
-    const asks = now.ms < this.#wantedUntilMs && !isStopping && featuresOf(ring ?? ASSUME_OLDEST).readLeases;
+    const asks = now.ms < this.#wantedUntilMs && !isStopping;
     const grants = new Map(heartbeat.grantedReads?.slots.map((slot, grant) => [slot, grant]));
     const asked: number[] = [];
     for (const [i, slot] of heartbeat.slots.entries()) {

@@ -282,7 +282,7 @@ export class Replica {
     for (const [slot, session] of this.#sessions) {
       if (session.stream !== stream) continue;
       const end = () => this.#sessions.get(slot) === session && this.#end(slot);
-      if (session.receiving === undefined || session.receiving.id === 0) end();
+      if (session.receiving === undefined) end();
       else session.cancelExpiry ??= this.parts.clock.after(RESUME_MS, end);
     }
   }

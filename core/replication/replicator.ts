@@ -27,7 +27,6 @@ import { CLOCKS_APART_MS } from "./owner_lease.ts";
 import { Rounds } from "./rounds.ts";
 import type { SlotOwner } from "./slot_owner.ts";
 import { TransferBudget } from "./snapshot_sender.ts";
-import { ASSUME_OLDEST, featuresOf } from "../ring/features.ts";
 import { followersOf, type Placement, placementOf, superfluousOf, withoutMember } from "../ring/placement.ts";
 import {
   addressOf,
@@ -163,8 +162,7 @@ export class Replicator {
    * so that this node could serve reads. If it is in sync again, it can lead the next start without this node.
    */
   #stoppedToAdd({ inSync: { followers, ringMembers }, neededLsn }: SlotOwner): Progress | undefined {
-    const { minInSync, ownership: { ring } } = this.parts;
-    if (ringMembers >= minInSync || !featuresOf(ring ?? ASSUME_OLDEST).termHistory) return undefined;
+    if (ringMembers >= this.parts.minInSync) return undefined;
     return followers.find(({ inRing, isStopping, ackedLsn }) =>
       !inRing && isStopping && ackedLsn >= neededLsn
     );

@@ -129,7 +129,7 @@ export class SlotClocks {
   }
 
   /** Corrects the clock of the heartbeat's `i`th slot, so that this node can continue it after a failover. */
-  heard({ slots, clocksMs, offsetsMs, followerWallMs }: HeartbeatClocks, i: number): void {
+  heard({ slots, clocksMs, offsetsMs, followerWallMs = 0 }: HeartbeatClocks, i: number): void {
     const slot = slots[i]!;
     const ownersOffsetMs = Math.floor(offsetsMs[i] ?? 0);
     const aheadMs = this.#correctedAheadMs(slot, clocksMs[i]!, followerWallMs);
@@ -168,14 +168,11 @@ export class SlotClocks {
    * The owner read `ownerMs` between `sentMs` and now, by this node's wall clock. A clock that fits those bounds stays
    * as it is. Any other moves towards the lower bound, by which no value expires early.
    */
-  #correctedAheadMs(slot: number, ownerMs: number, sentMs: Heartbeat["followerWallMs"]): number {
+  #correctedAheadMs(slot: number, ownerMs: number, sentMs: number): number {
     const leastMs = ownerMs - this.#wall.read();
     const aheadMs = this.#aheadMs(slot);
     if (aheadMs <= leastMs) return leastMs;
-    const isNear = aheadMs - leastMs <= DELAY_MS_MAX;
     const isShared = this.#shared.has(slot);
-    // This owner never sends a bound, so the clock sinks until it meets the fastest heartbeats.
-    if (sentMs === undefined) return isShared && isNear ? Math.max(leastMs, aheadMs - MARGIN_MS) : leastMs;
     // A bound follows within a round trip. Until then, all that is known is that the heartbeat was sent to this process.
     const mayBeDelay = aheadMs - leastMs <= DELAY_MS_MAX + this.#wall.readAtMs - this.#startedMs;
     if (sentMs === 0) return isShared || mayBeDelay ? aheadMs : leastMs;

@@ -13,7 +13,6 @@ import { asTermMembers } from "./history.ts";
 import { OwnerLease } from "./owner_lease.ts";
 import { ReadGrants, type ReadGrantsParts } from "./read_grants.ts";
 import { Retention } from "./retention.ts";
-import { ASSUME_OLDEST, supports } from "../ring/features.ts";
 import { sealedError, type Sealing, sealOf } from "../ring/seal.ts";
 import {
   lsnOfWrite,
@@ -26,7 +25,7 @@ import {
 import type { Engine, SlotView } from "../storage/engine.ts";
 import type { Entry } from "../storage/entries/entries.ts";
 import type { RecentRecords } from "../storage/log/recent.ts";
-import { bareRecord, type EncodedRecord, RecordKind } from "../storage/log/record.ts";
+import { type EncodedRecord } from "../storage/log/record.ts";
 import { type History, historyOf, termStart } from "../storage/log/terms.ts";
 import { slotScaleOf } from "../platform/limits.ts";
 import type { Silences } from "../platform/silences.ts";
@@ -70,8 +69,6 @@ export class SlotOwner implements Owner {
   readonly readGrants: ReadGrants;
   /** The version above which new writes are numbered after a restore. See `Ring.versionsAbove`. */
   #versionsAbove = 0;
-  /** The level of the ring that this owner has last adopted. */
-  #ringLevel = ASSUME_OLDEST;
   #minInSync: number;
   /** The cluster's seal, if it has one. The slot then refuses the writes of clients. See `ring/seal.ts`. */
   seal: number | undefined;
@@ -199,18 +196,17 @@ export class SlotOwner implements Owner {
   adopt(
     entry: SlotEntry,
     followers: readonly NodeRef[],
-    ring?: Pick<Ring, "versionsAbove" | "level" | "lastMember"> & Sealing,
+    ring?: Pick<Ring, "versionsAbove" | "lastMember"> & Sealing,
   ): void {
     this.#minInSync = minInSyncOf(ring, this.#parts.minInSync);
     this.#versionsAbove = ring?.versionsAbove ?? 0;
-    this.#ringLevel = ring ?? ASSUME_OLDEST;
     this.#sealing = { archiving: ring?.archiving, finalExport: ring?.finalExport };
     this.seal = sealOf(this.#sealing);
     this.election.recorded = entry.alone ?? [];
     const inRing = entry.isr.map(({ id }) => id);
     const hasShrunk = this.#inRing.some((id) => !inRing.includes(id));
     this.#inRing = inRing;
-    this.#needsTerm ||= supports(this.#ringLevel, "termHistory") && (hasShrunk || this.#termLsn === 0);
+    this.#needsTerm ||= hasShrunk;
     this.inSync.adopt(entry, followers, this.#parts.clock.monotonicMs());
     this.advance();
     this.#tryDeferred();
@@ -527,8 +523,7 @@ export class SlotOwner implements Owner {
     const lsn = this.lastLsn + 1;
     const { unclean } = this.election;
     try {
-      if (supports(this.#ringLevel, "termHistory")) this.#appendTermStart();
-      else this.#engine.append(bareRecord(RecordKind.EpochStart, this.slot, this.epoch, lsn));
+      this.#appendTermStart();
       this.#startLsn = lsn;
       this.election.won(unclean);
       return true;
@@ -540,10 +535,9 @@ export class SlotOwner implements Owner {
   }
 
   /**
-   * Starts another term within the epoch: when a member has left the in-sync set, or the ring has reached
-   * `termHistory`. Nothing commits before the term's first record. So the logs of the remaining members show that
-   * they went on alone, even if the coordinator forgets it, and before they have heard of any commit. See
-   * `mayHaveCommitted`.
+   * Starts another term within the epoch, when a member has left the in-sync set. Nothing commits before the term's
+   * first record. So the logs of the remaining members show that they went on alone, even if the coordinator forgets
+   * it, and before they have heard of any commit. See `mayHaveCommitted`.
    */
   #startTerm(): void {
     // Below minInSync the term's first record could not commit, and the slot would never be idle.

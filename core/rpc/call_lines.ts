@@ -35,7 +35,7 @@ function pathsOf(...methods: readonly { readonly path: string }[]): ReadonlySet<
  */
 const CALLS_BEFORE_LINE = 3;
 /**
- * After a server has refused a direct stream for calls (a line), as one of release 0.5 does, this many calls by gRPC
+ * After a server has refused a direct stream for calls (a line), as a proxy for gRPC does, this many calls by gRPC
  * must succeed before the next try.
  */
 const CALLS_AFTER_REFUSAL = 100;

@@ -1,7 +1,7 @@
 /**
  * The transport of short commands without TLS. Each call is a direct stream on Deno's own sockets, because loading grpc-js
  * or Node's modules takes longer than such a command runs. They are loaded only for a server that accepts no direct
- * streams: an older release, or one behind a proxy for gRPC.
+ * streams, because it is behind a proxy for gRPC.
  */
 
 import { splitAddress } from "../platform/address.ts";

@@ -1,4 +1,4 @@
-/** The client's end of a direct stream, and its fallback to gRPC for older servers and servers behind a proxy. */
+/** The client's end of a direct stream, and its fallback to gRPC for servers behind a proxy. */
 
 import type { Socket } from "node:net";
 import { type KvError, messageOf } from "../platform/errors.ts";

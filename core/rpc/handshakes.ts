@@ -63,7 +63,7 @@ export interface HandshakeLimits {
 }
 
 /**
- * The handshake limits of kv's own port. One host gets enough for a large pool, but not the file descriptors that the
+ * The handshake limits of the gRPC port. One host gets enough for a large pool, but not the file descriptors that the
  * cluster's servers need.
  */
 const KV_LIMITS: HandshakeLimits = {

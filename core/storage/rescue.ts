@@ -55,11 +55,11 @@ export class Rescue {
   /**
    * Makes this node's replica the slot's state at the start of `epoch`, even if it is corrupt or stale. Commits all
    * durable records and drops unreadable entries. New LSNs start far above any that may have been lost.
+   * A new term shows other replicas where this log ended.
    *
-   * @param startsTerm whether the ring's level allows terms. The term shows other replicas where this log ended.
    * @throws KvError `disk-full` or `unavailable`
    */
-  async salvage(number: number, epoch: number, startsTerm = false): Promise<Salvaged> {
+  async salvage(number: number, epoch: number): Promise<Salvaged> {
     const slot = this.slot(number);
     const lost: RowName[] = [];
     let damaged: RowName[] = [];
@@ -83,7 +83,7 @@ export class Rescue {
       const { committedLsn, committedEpoch } = slot;
       const isWhole = slot.damage === undefined && slot.rows === rows && committedLsn >= slot.fuzzyThroughLsn;
       if (!isWhole) this.#forgetTerms(slot);
-      if (startsTerm) entries.apply(slot, termStart(slot, Math.max(epoch, committedEpoch), [], this.random));
+      entries.apply(slot, termStart(slot, Math.max(epoch, committedEpoch), [], this.random));
       slot.damage = undefined;
       const lsn = Math.max(committedLsn + SKIPPED_LSNS, epoch * SKIPPED_LSNS);
       slot.resetTo(lsn, Math.max(epoch, committedEpoch));

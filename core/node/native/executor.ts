@@ -10,7 +10,6 @@ import type { Config } from "../../platform/config.ts";
 import { KvError, readOnlyError } from "../../platform/errors.ts";
 import { KEY_BYTES_MAX, TTL_MS_MAX } from "../../platform/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
-import { ASSUME_OLDEST, featuresOf } from "../../ring/features.ts";
 import { slotOfHashed } from "../../ring/keys.ts";
 import { packedKey } from "../../storage/packed_key.ts";
 import type { CommitWaiter } from "../../replication/appender.ts";
@@ -25,7 +24,6 @@ import type { Entry } from "../../storage/entries/entries.ts";
 import type { SlotTransactions } from "../../txn/slot_transactions.ts";
 import type { Transactions } from "../../txn/transactions.ts";
 import { type IncomingTransaction, NativeTransactions } from "./transactions.ts";
-import { keyBytesMaxAt } from "../../ring/key_limit.ts";
 import { WriteIdValidator } from "../write_ids.ts";
 import type { TxnReply } from "../../../proto/gen/kv/v1/kv.ts";
 
@@ -116,8 +114,7 @@ export class Executor {
       lowestUnfinished,
       retry,
       ttlMs,
-      // Older clusters evict nothing.
-      isLock: write.isLock === true && featuresOf(this.ownership.ring ?? ASSUME_OLDEST).largeValues,
+      isLock: write.isLock === true,
       valueBytesMax: this.limits.valueBytesMax,
     };
     this.#lockAndWrite(request, writer, true);
@@ -140,8 +137,7 @@ export class Executor {
   writeFault(write: IncomingWrite): KvError | undefined {
     const following = this.ownership.ring?.following;
     if (following !== undefined) return readOnlyError(following.source);
-    const storable = keyBytesMaxAt(this.ownership.ring ?? ASSUME_OLDEST);
-    const keyBytesMax = write.command.removesOnly ? storable : Math.min(storable, this.limits.keyBytesMax);
+    const keyBytesMax = write.command.removesOnly ? KEY_BYTES_MAX : this.limits.keyBytesMax;
     return keyFault(write.key, keyBytesMax) ?? valueFault(write.value, this.limits.valueBytesMax) ??
       ttlFault(write.ttlMs) ??
       this.#writeIds.fault(write);

@@ -24,7 +24,6 @@ import {
 } from "../../../proto/gen/kv/v1/kv.ts";
 import { Reader as WireReader } from "../../../proto/wire.ts";
 
-const UUID_BYTES = 36;
 const EMPTY = new Uint8Array(0);
 
 /** A reply message is sent at this size, so that it stays below the transport's limit. */
@@ -469,11 +468,7 @@ class PendingOperation implements Writer, Reader {
   }
 }
 
-/**
- * Whether the operation takes or renews a lock. Clients up to 0.4 do not say so, and are recognized by a conditional
- * put of a UUID with a TTL.
- */
-function isLock({ kind, condition, ttlMs, value, isLock }: Operation): boolean {
-  if (kind !== COMMANDS.put.code || condition === undefined || ttlMs === 0) return false;
-  return isLock ?? value.length === UUID_BYTES;
+/** Whether the operation takes or renews a lock. Only a conditional put with a TTL can. */
+function isLock({ kind, condition, ttlMs, isLock }: Operation): boolean {
+  return isLock === true && kind === COMMANDS.put.code && condition !== undefined && ttlMs !== 0;
 }

@@ -81,9 +81,6 @@ export class RunnableRedisUnit implements RunnableUnit {
     const stopwatch = this.stopwatch = this.times?.sample(unit);
     if (stopwatch !== undefined) context = withStopwatch(context, stopwatch);
     if (context.following !== undefined) context = asReplica(context, context.following.source);
-    if (unit.isFlush && (permissionsOf(caller)?.mayRunAny(["flushdb", "flushall"]) ?? true)) {
-      context = withoutDelEvents(context);
-    }
     const rows = unit.awaited && withoutOtherTypes(context.rows, calls[0] ?? [], unit.awaited);
     const result = runUnit(
       rows === undefined ? context : { ...context, rows },
@@ -144,7 +141,7 @@ export class RunnableRedisUnit implements RunnableUnit {
 
   #encode(completion: Completion, recorder: FootprintRecorder | undefined): Uint8Array {
     if (recorder !== undefined) completion.footprint = recorder.footprint();
-    if (completion.script !== undefined && this.unit.numbersCalls) numberCalls(completion.script);
+    if (completion.script !== undefined) numberCalls(completion.script);
     return this.resultOf(completion);
   }
 
@@ -189,13 +186,6 @@ function withStopwatch(context: Context, stopwatch: Stopwatch): Context {
     context.onCall?.(db, args);
   };
   return { ...context, onCall };
-}
-
-function withoutDelEvents(context: Context): Context {
-  const notify: Context["notify"] = (kind, event, db, key) => {
-    if (event !== "del") context.notify(kind, event, db, key);
-  };
-  return { ...context, notify };
 }
 
 function positionsOf(rows: Rows, watched: RedisUnit["watched"]): Uint8Array {

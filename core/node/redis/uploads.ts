@@ -116,5 +116,5 @@ function decode(parts: readonly Uint8Array[]): RedisUnit {
 
 /** Refuses to run a large unit on the event loop. Only a worker decodes one. */
 function refuse(): never {
-  throw new Refusal("too-large", "the request is over the limit of a node whose cluster is being upgraded");
+  throw new Refusal("too-large", "the request is too large to run on the node's event loop");
 }

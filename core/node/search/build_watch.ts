@@ -78,8 +78,8 @@ export class BuildWatch implements IndexBuilds {
   }
 
   /**
-   * Whether this node builds indexes that another one serves meanwhile. A lone server, or a cluster that starts as a
-   * whole, has no such node, and would only keep clients from its keys by waiting.
+   * Whether this node builds indexes that another one serves meanwhile. A standalone server, or a cluster that starts
+   * as a whole, has no such node, and would only keep clients from its keys by waiting.
    */
   get lagsBehindOwners(): boolean {
     const { self, ownership: { ring } } = this.parts;

@@ -12,9 +12,8 @@ import { KvError } from "../../platform/errors.ts";
 import { counter, gauge, type Metric } from "../../platform/metrics.ts";
 import type { Call, Caller, Cancel, Services, World } from "../../platform/ports.ts";
 import { Serial } from "../../platform/serial.ts";
-import { supports } from "../../ring/features.ts";
 import { checkSlots } from "../../ring/keys.ts";
-import { ownerAddress, type Ring } from "../../ring/ring.ts";
+import { ownerAddress } from "../../ring/ring.ts";
 import { databases } from "../../rpc/messages.ts";
 import { patienceOf } from "../databases.ts";
 import { IndexDropped, NodeQuery, type QueryParts } from "./query.ts";
@@ -66,8 +65,8 @@ export class SearchService {
    * Schedules a fetch of the search index definitions after a new ring. That ring may have given this node replicas,
    * whose indexes it should build before it becomes their owner.
    */
-  adopt(ring: Ring): void {
-    if (supports(ring, "search")) this.#planRefresh();
+  ringChanged(): void {
+    this.#planRefresh();
   }
 
   /** Whether the node may have to build indexes of which it does not know yet. */

@@ -25,7 +25,7 @@ export interface Term {
   readonly members: number[];
 }
 
-/** The terms of a log, or the latest of them. Records before the first term are older than ring level 5, or forgotten. */
+/** The terms of a log, or the latest of them. Records before the first term were stored before 0.5, or are forgotten. */
 export interface History {
   /** The terms, oldest first. */
   readonly terms: Term[];
@@ -75,7 +75,7 @@ function termsStartingIn(log: Log, firstLsn: number, lastLsn: number): Term[] {
   return [...committed, ...uncommitted].map(termOf).sort((a, b) => a.startLsn - b.startLsn);
 }
 
-/** Returns the uncommitted records that start a term. Below ring level 5, an `EpochStart` is empty and starts none. */
+/** Returns the uncommitted records that start a term. An `EpochStart` stored before 0.5 is empty and starts none. */
 function uncommittedStarts({ tail }: Log): LogRecord[] {
   return tail.filter((record) => record.kind === RecordKind.EpochStart && record.value.length > 0);
 }

@@ -55,18 +55,11 @@ const UNASKED = mutantsOf("core", {
   filter: "/below the limit|makes room|after a restart/",
 }, [
   [
-    "a value of a UUID's length counts as a lock",
+    "every conditional put with a TTL counts as a lock",
     "node/native/operate_stream.ts",
-    "isLock ?? value.length",
-    "value.length",
+    "isLock === true && kind",
+    "kind",
     "a cache of tokens keeps no new key",
-  ],
-  [
-    "the lock of an older client is evicted",
-    "node/native/operate_stream.ts",
-    "value.length === UUID_BYTES",
-    "false",
-    "it has two holders",
   ],
   [
     "a lock's mark outlasts another write",

@@ -11,10 +11,10 @@ const BY_SEEDS = mutantsOf("core", { profile: "features" }, [
     "it is evicted",
   ],
   [
-    "features: every UUID is a lock",
+    "features: every token is a lock",
     "node/native/operate_stream.ts",
-    "isLock ?? value.length",
-    "value.length",
+    "isLock === true && kind",
+    "kind",
     "it is never evicted",
   ],
   [

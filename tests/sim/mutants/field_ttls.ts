@@ -47,13 +47,6 @@ export const FIELD_TTL_MUTANTS: readonly Mutant[] = [
       "timers leak",
     ],
     [
-      "field TTLs: a backup gets the times of the slot's clock",
-      "node/watch_view.ts",
-      "-this.parts.ownership.clocks.offsetMs(slot)",
-      "0",
-      "restored fields expire early or late",
-    ],
-    [
       "field TTLs: an expiry lends its right to later writes",
       "txn/unit_rows.ts",
       "this.isExpiring = false;",

@@ -55,8 +55,8 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     [
       "no term starts when a member leaves",
       "replication/slot_owner.ts",
-      "(hasShrunk || this.#termLsn === 0)",
-      "this.#termLsn === 0",
+      "this.#needsTerm ||= hasShrunk;",
+      "",
       "an acknowledged write without a commit mark is truncated silently",
     ],
     [

@@ -7,13 +7,6 @@ const SEEDS = "tests/unit/tests/upgrade_seeds_test.ts";
 export const LEVEL_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core", { test: SEEDS, filter: "without terms" }, [
     [
-      "levels: terms begin before their level",
-      "replication/slot_owner.ts",
-      'if (supports(this.#ringLevel, "termHistory")) this.#appendTermStart();',
-      "if (true) this.#appendTermStart();",
-      "an older replica ignores the rows of a term",
-    ],
-    [
       "levels: the newest member raises the level",
       "master/members.ts",
       "return Math.min(...levels);",

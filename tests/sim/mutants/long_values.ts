@@ -83,13 +83,6 @@ export const LONG_VALUE_MUTANTS: readonly Mutant[] = [
       "page.version < 0",
       "it shows newer bytes under an older version",
     ],
-    [
-      "an older backup is sent long values",
-      "node/watch_view.ts",
-      "isLong && !this.#longValues",
-      "isLong && slot < 0",
-      "it omits or misreads their keys",
-    ],
   ]),
   ...mutantsOf("core", { test: "tests/unit/keyspace/long_values_test.ts", filter: "with holes" }, [
     [

@@ -117,8 +117,8 @@ export const READ_LEASE_MUTANTS: readonly Mutant[] = [
   ], [
     "rule 3: it outlasts its stream",
     "replica.ts",
-    "session.receiving.id === 0) end();",
-    "session.receiving.id === 0) continue;",
+    "session.receiving === undefined) end();",
+    "session.receiving === undefined) continue;",
     STALE,
   ]),
   ...found(FOLLOWER, "rule 4", [
@@ -251,12 +251,6 @@ export const READ_LEASE_MUTANTS: readonly Mutant[] = [
     "setting: an owner with reads: confirmed grants",
     "read_grants.ts",
     ' || this.parts.reads === "confirmed"',
-    "",
-    STALE,
-  ], [
-    "level: an owner grants among older nodes",
-    "read_grants.ts",
-    " || !featuresOf(ring).readLeases",
     "",
     STALE,
   ]),

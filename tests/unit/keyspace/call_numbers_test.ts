@@ -1,4 +1,4 @@
-/** A front end learns what a script has called, whether it reads titles or numbers. */
+/** A front end learns what a script has called. */
 
 import { assertEquals } from "@std/assert";
 import { calledTitle } from "../../../core/keyspace/redis/call_numbers.ts";
@@ -10,23 +10,16 @@ import { MEMBER } from "../../../core/platform/ports.ts";
 import { Completion } from "../../../proto/gen/kv/v1/redis.ts";
 import { MemoryKeyspace } from "./memory.ts";
 
-Deno.test("calls of scripts: a front end of 0.5 gets titles, and a later one numbers that never change", async () => {
+Deno.test("calls of scripts: a front end gets numbers that never change", async () => {
   await resetScripting();
   const script = "redis.call('set', 'k', 1) redis.call('SET', 'k', 2) redis.pcall('xinfo', 'groups', 'k')";
-  const traceFor = (numbersCalls: true | undefined) => {
-    const unit = new RunnableRedisUnit({ ...newUnit([["eval", script, "0"]]), numbersCalls });
-    return Completion.decode(finished(unit.run(new MemoryKeyspace().context, MEMBER))).script!;
-  };
-  const titled = traceFor(undefined);
-  const numbered = traceFor(true);
-  assertEquals([titled.commands, titled.commandNumbers], [["set", "xinfo|groups"], []]);
+  const unit = new RunnableRedisUnit(newUnit([["eval", script, "0"]]));
+  const numbered = Completion.decode(finished(unit.run(new MemoryKeyspace().context, MEMBER))).script!;
   assertEquals([numbered.commands, numbered.commandNumbers], [[], [241255005, 253697114]]);
-  for (const trace of [titled, numbered]) {
-    assertEquals(trace.counts.map((count, i) => `${calledTitle(trace, i)} ${count}`), [
-      "set 2",
-      "xinfo|groups 1",
-    ]);
-  }
+  assertEquals(numbered.counts.map((count, i) => `${calledTitle(numbered, i)} ${count}`), [
+    "set 2",
+    "xinfo|groups 1",
+  ]);
   assertEquals(
     calledTitle({ ...numbered, commandNumbers: [1] }, 0),
     undefined,

@@ -7,17 +7,12 @@ import { ScratchFile } from "../../../core/bulk/scratch_file.ts";
 import { finished } from "../../../core/keyspace/steps.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
-import { takeSnapshot } from "../../../core/client/snapshot.ts";
-import { Mirror } from "../../../core/client/snapshot/mirror.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import type { Machine } from "../../sim/machine.ts";
 import { KvError } from "../../../core/platform/errors.ts";
-import type { Incoming } from "../../../core/platform/ports.ts";
-import { FEATURES } from "../../../core/ring/features.ts";
 import { rangeOf } from "../../../core/ring/keys.ts";
 import { databases, kv } from "../../../core/rpc/messages.ts";
-import { Change, SlotNews, type WatchReply, type WatchRequest } from "../../../proto/gen/kv/v1/kv.ts";
-import { messageWith } from "../rpc/messages.ts";
+import { type WatchReply } from "../../../proto/gen/kv/v1/kv.ts";
 import { bytesOf, textOf } from "../fixtures/bytes.ts";
 import { seeded } from "../fixtures/random.ts";
 import { command, numberAt, store, world } from "../txn/world.ts";
@@ -303,58 +298,6 @@ Deno.test("on a cold page cache, a backup has threads fetch whole regions, and w
   await run(client.snapshot(sink));
   assertEquals(sink.rows.length, keys.length);
   assert(fetches > 0 && fetches < keys.length / 10, `${fetches} fetches`);
-});
-
-Deno.test("a backup of older servers takes all events of a reply, and says that it is not of one moment", async () => {
-  const { stage, client, run } = await cluster();
-  const present = await run(client.ring());
-  const ring = { ...present, level: 2, slots: present.slots.slice(0, 1) };
-  const entry = (key: string) => ({ key: bytesOf(key), value: bytesOf("1"), version: 1, ttlMs: 0 });
-  const stream = (_address: string, _method: unknown, incoming: Incoming<WatchReply>) => ({
-    send: ({ places: [place] }: WatchRequest) => {
-      const newsOf = (from: string, key: string, until: string) =>
-        messageWith(SlotNews, {
-          place,
-          stretch: { from: bytesOf(from), until: bytesOf(until), entries: [entry(key)] },
-        });
-      incoming.message({ number: 1, news: [newsOf("\0", "a", "b"), newsOf("b", "b", "")] });
-    },
-    cancel: () => {},
-  });
-  const context = {
-    ...{ clock: stage.cluster.clients[0]!.clock, timeoutMs: 1000, signal: new AbortController().signal },
-    ...{ transport: { stream }, source: { current: ring, wait: () => Promise.resolve(ring), ask: () => {} } },
-  };
-  const sink = new MemorySink();
-  assertEquals(await run(takeSnapshot(context as never, sink)), { isOfOneMoment: false });
-  assertEquals(sink.rows.map(({ key }) => textOf(key)), ["a", "b"]);
-});
-
-Deno.test("a snapshot that outlasts an upgrade goes on with the deadlines of fields as they are stored", async () => {
-  const { stage, client, run } = await cluster();
-  const present = await run(client.ring());
-  const ring = { ...present, level: FEATURES.storedDeadlines.level - 1, slots: present.slots.slice(0, 1) };
-  /** Each stream brings one hash, whose key tells which form it was asked for. */
-  const stream = (_address: string, _method: unknown, incoming: Incoming<WatchReply>) => ({
-    send: ({ places: [place], storedDeadlines }: WatchRequest) => {
-      const key = bytesOf(storedDeadlines ? "stored" : "converted");
-      const changes = [messageWith(Change, { key, type: "hash", version: 1 })];
-      incoming.message({ number: 1, news: [messageWith(SlotNews, { place, changes })] });
-    },
-    cancel: () => {},
-  });
-  const context = {
-    ...{ clock: stage.cluster.clients[0]!.clock, timeoutMs: 1000, signal: new AbortController().signal },
-    ...{ transport: { stream }, source: { current: ring, ask: () => {} } },
-  };
-  const forms: [string, boolean][] = [];
-  const put = (_slot: number, row: SavedRow) =>
-    forms.push([textOf(row.key), row.hasStoredDeadlines === true]);
-  const mirror = new Mirror(context as never, { put } as never, ring);
-  mirror.check();
-  ring.level++;
-  mirror.check();
-  assertEquals(forms, [["converted", false], ["stored", true]]);
 });
 
 Deno.test("pages are not sent to a watch of some keys", async () => {

@@ -4,7 +4,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { sha1Hex } from "../../../core/platform/sha1.ts";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { quotaOf } from "../../../core/node/eviction/quota.ts";
-import { parseMemory, withMaxmemory } from "../../../core/ring/maxmemory.ts";
+import { parseMemory } from "../../../core/ring/maxmemory.ts";
 import { Space } from "../../../core/keyspace/rows.ts";
 import { bytesFromText } from "../../../core/platform/bytes.ts";
 import { kv } from "../../../core/rpc/messages.ts";
@@ -251,11 +251,11 @@ Deno.test("eviction: after a restart a lock stays, and values that look like one
   for (const name of ["lock", "overwritten"]) await run(client.lock(name, { ttlMs }));
   await run(client.put("token", uuid, { ttlMs, ifAbsent: true }));
   await call(`SET session ${uuid} EX 600; SET overwritten ${uuid} EX 600`);
-  // A client of 0.4 takes a lock without saying so.
-  const put = { kind: OperationKind.PUT, key: bytesFromText("older"), value: bytesFromText(uuid), ttlMs };
+  // A put that does not say that it is a lock is none.
+  const put = { kind: OperationKind.PUT, key: bytesFromText("unmarked"), value: bytesFromText(uuid), ttlMs };
   const condition = { kind: { $case: "absent", absent: true } } as const;
   const operations = [messageWith(Operation, { ...put, condition })];
-  transport.stream(ownerAddress("older"), kv.operate, { message() {}, closed() {} }).send(
+  transport.stream(ownerAddress("unmarked"), kv.operate, { message() {}, closed() {} }).send(
     messageWith(OperationBatch, { operations }),
   );
   await stage.pass(1000);
@@ -264,7 +264,7 @@ Deno.test("eviction: after a restart a lock stays, and values that look like one
   for (const node of stage.cluster.nodes) node.start();
   await stage.pass(10_000);
   await limit(1);
-  assertEquals(await call("EXISTS lock older; EXISTS token session overwritten"), "2; 0");
+  assertEquals(await call("EXISTS lock; EXISTS token session overwritten unmarked"), "1; 0");
   assertMatch(await call("SET a 1"), /^OOM/);
 });
 
@@ -332,14 +332,4 @@ Deno.test("eviction: sizes are read as Redis reads them", () => {
     ["0", "7b", "1k", "1KB", "2m", "1gb", "", "-1", "1.5gb", "1 mb"].map(parseMemory),
     [0, 7, 1000, 1024, 2e6, 2 ** 30, ...Array(4).fill(undefined)],
   );
-});
-
-Deno.test("eviction: an lrm policy is refused until the upgrade is complete", async () => {
-  const { client, run } = await world({ msn: 1 });
-  const ring = { ...await run(client.ring()), level: 4 };
-  assertMatch(
-    `${withMaxmemory(ring, { policy: "volatile-lrm" })}`,
-    /volatile-lrm needs .* finish the upgrade/,
-  );
-  assertEquals(typeof withMaxmemory(ring, { policy: "volatile-lru" }), "object");
 });

@@ -85,7 +85,7 @@ Deno.test("collections are counted, and listed and watched only on request; page
   assertEquals(entries.map(({ type, value }) => [type, textOf(value)]), [["hash", ""], [undefined, "new"]]);
 });
 
-Deno.test("the watch of an older backup is refused for a slot whose data it would lack", async () => {
+Deno.test("an unordered watch without types is refused for a slot whose data it would lack", async () => {
   const each = await world();
   const { run, complete, slotOf, stage } = each;
   const cases = [["a", 0, RowType.String], ["b", 0, RowType.List], ["c", 9, RowType.String], [
@@ -98,6 +98,6 @@ Deno.test("the watch of an older backup is refused for a slot whose data it woul
     const news = rawWatch(each, key, { anyOrder: true });
     await stage.pass(100);
     if (key === "a") assertEquals(news.map(({ stretch }) => stretch?.entries.length), [1]);
-    else assertMatch(news[0]!.refused!.message, /make the backup with a newer version of kv/);
+    else assertMatch(news[0]!.refused!.message, /set `types` or `rows`/);
   }
 });

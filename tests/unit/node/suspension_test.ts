@@ -2,7 +2,6 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { machine } from "../frontend/shards_world.ts";
-import { FEATURES } from "../../../core/ring/features.ts";
 import { SUSPENSION_MS, withSuspension } from "../../../core/ring/maxmemory.ts";
 
 /** It holds about 45 keys of {@link cache}. */
@@ -40,13 +39,7 @@ Deno.test("suspension: it ends at once if the export says so", async () => {
   assertMatch(await main(`${SUSPEND} maybe`), /must be yes or no/);
 });
 
-Deno.test("suspension: it needs an upgraded cluster, and changes no ring without a limit", async () => {
+Deno.test("suspension: it changes no ring without a limit", async () => {
   const ring = (await machine()).stage.cluster.rings.ring!;
   assert(withSuspension(ring, true, 1) === ring);
-  const older = {
-    ...ring,
-    level: FEATURES.maxmemorySuspension.level - 1,
-    maxmemory: { bytes: LIMIT, policy: "noeviction" },
-  };
-  assertMatch(`${withSuspension(older, true, 1)}`, /finish the upgrade/);
 });

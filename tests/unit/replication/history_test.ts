@@ -14,7 +14,6 @@ import { TestClock } from "../fixtures/clock.ts";
 import { seeded } from "../fixtures/random.ts";
 import { copySlot, nextGroup, openOn, put, written } from "../storage/world.ts";
 import { NO_LEASES, unheard } from "./world.ts";
-import { FEATURES } from "../../../core/ring/features.ts";
 
 const SLOT = 1;
 const LIMITS = { segmentBytes: 1 << 23, checkpointBytes: 1 << 24 };
@@ -112,7 +111,7 @@ Deno.test("history: replicas that end at the same epoch and LSN in different ter
 
 Deno.test("history: a forced owner contains the replicas that have no more than it had, unless it was corrupt", async () => {
   const [owner, replica] = await twins();
-  await owner.rescue.salvage(SLOT, 5, true);
+  await owner.rescue.salvage(SLOT, 5);
   assertEquals(surplus(replica, owner, 5), undefined);
   await written(replica, () => {
     startTerm(replica, 9000);
@@ -122,7 +121,7 @@ Deno.test("history: a forced owner contains the replicas that have no more than 
 
   const [corrupt, intact] = await twins();
   corrupt.distrust(SLOT, "a test says so");
-  await corrupt.rescue.salvage(SLOT, 5, true);
+  await corrupt.rescue.salvage(SLOT, 5);
   assertEquals(surplus(intact, corrupt, 5), {});
 });
 
@@ -134,19 +133,18 @@ Deno.test("history: a corrupt replica is quarantined only if what is left of it 
   assertEquals([surplus(replica, owner), surplus(stranger, owner)], [undefined, { sharedLsn: 0 }]);
 });
 
-Deno.test("history: an owner writes no term below the level, and starts one when the ring reaches it", async () => {
+Deno.test("history: the first owner of a log without terms starts one behind its records", async () => {
   const clock = new TestClock();
   const engine = await openOn(new SimDisk(clock, seeded(5)));
   const self = { id: engine.nodeId, incarnation: engine.incarnation };
   const bounds = { clientsMax: 1, minInSync: 1, waitForCopiesMs: 0 };
   const buffers = { recent: new RecentRecords(1000), uncommitted: new Uncommitted(1000) };
   const parts = { self, engine, clock, leases: NO_LEASES, ...bounds, ...buffers, ...unheard(clock) };
-  const owner = new SlotOwner(parts, SLOT, 1);
+  await written(engine, () => put(engine, SLOT, "old", "without a term"));
+  const owner = new SlotOwner(parts, SLOT, 2);
   engine.onDurable(() => owner.advance());
-  for (const level of [FEATURES.termHistory.level - 1, FEATURES.termHistory.level]) {
-    owner.adopt({ owner: self, epoch: 1, isr: [self], isrSeq: 1 }, [], { level });
-    await nextGroup(engine);
-  }
+  owner.adopt({ owner: self, epoch: 2, isr: [self], isrSeq: 1 }, []);
+  await nextGroup(engine);
   const terms = owner.historyFrom(0).terms.map(({ epoch, startLsn }) => ({ epoch, startLsn }));
-  assertEquals([terms, owner.committedLsn, owner.idle], [[{ epoch: 1, startLsn: 2 }], 2, true]);
+  assertEquals([terms, owner.committedLsn, owner.idle], [[{ epoch: 2, startLsn: 2 }], 2, true]);
 });

@@ -64,7 +64,7 @@ Deno.test("mending: two replicas supply each other with what their scrubs find, 
   assertEquals([isIntact(owner, "k3"), isIntact(standby, "k4"), slot.snapshots.begun], [true, true, 1]);
 });
 
-Deno.test("mending: a lone owner serves its other keys, also after a restart, until a stale replica returns", async () => {
+Deno.test("mending: an owner without followers serves its other keys, also after a restart, until a stale replica returns", async () => {
   const slot = await replicated();
   const { owner, standby, stage, client } = slot;
   standby.kill("process");

@@ -29,7 +29,7 @@ const B: NodeRef = { id: "b", incarnation: 1 };
 const C: NodeRef = { id: "c", incarnation: 1 };
 const LIMITS = { promiseMs: 600, lagMsMax: 5000 };
 
-/** The history of a log from before ring level 5. */
+/** The history of a log that was stored before 0.5. */
 function withoutTerms(lastLsn: number) {
   return () => ({ terms: [], lastLsn });
 }
@@ -72,7 +72,7 @@ function position(epochs: readonly number[], committedLsn: number): SlotPosition
   return { slot: 0, epoch: 9, committedLsn, damaged: false, runEpochs, runLsns };
 }
 
-Deno.test("fork: logs diverge after the last record with the same epoch, as comparing all records says", () => {
+Deno.test("fork: logs without terms diverge after the last record with the same epoch, as comparing all records says", () => {
   const random = new SeededRandom(3);
   for (let run = 0; run < 3000; run++) {
     // Two logs with a common prefix of rising epochs, and different epochs after it.
@@ -392,12 +392,15 @@ Deno.test("progress: a follower that lacks only recent records gets them from me
   const later = await write("while it was down");
   assertEquals([recent.at(SLOT, old), recent.at(SLOT, later)?.lsn], [undefined, later]);
   const progress = new Progress(owner, OTHER, 0);
-  const position = { slot: SLOT, epoch: 1, committedLsn: old - 1, damaged: false, incomplete: false };
+  const history = { ...owner.historyFrom(0), lastLsn: old };
+  const position = { slot: SLOT, epoch: 1, committedLsn: old - 1, damaged: false, history };
   const catchUp = (fields: object) => {
     progress.restart();
     progress.ask(clock.monotonicMs());
     return progress.catchUp({ ...position, runEpochs: [1], runLsns: [old], ...fields }, clock.monotonicMs());
   };
+  // The same epoch and LSN without the owner's term is a record of another history.
+  assertEquals(catchUp({ history: withoutTerms(old)() }), { kind: "snapshot", since: 0 });
   assertEquals(catchUp({}), { kind: "log", afterLsn: old, afterEpoch: 1 });
 
   // A replaced replica has acknowledged records that its replacement may lack.

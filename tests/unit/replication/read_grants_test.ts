@@ -5,7 +5,6 @@ import { WANTED_MS } from "../../../core/replication/read_lease.ts";
 import { ProposalKind, type ReplicateBatch } from "../../../proto/gen/kv/v1/cluster.ts";
 import { cluster } from "../node/cluster.ts";
 import { PROMISE_MS, type Setup, type Shape, SLOT, Trio } from "./read_lease_world.ts";
-import { FEATURES } from "../../../core/ring/features.ts";
 
 const SETTINGS = ["leased", "confirmed", "followers"] as const;
 /** A few messages and fsyncs. */
@@ -237,14 +236,6 @@ for (const [what, C] of [["a straggler", STRAGGLER], ["a drained node", { leavin
 Deno.test("an owner with reads: confirmed grants no lease", async () => {
   const trio = await Trio.start({ reads: { A: "confirmed" } });
   await trio.never(() => trio.holds);
-});
-
-Deno.test("an owner grants no lease below the ring level of read leases", async () => {
-  const trio = await Trio.start({ level: FEATURES.readLeases.level - 1 });
-  trio.offer({}, ["C"]);
-  await trio.never(() => trio.holds);
-  trio.offer({});
-  await trio.msUntil(() => trio.holds);
 });
 
 Deno.test("the owner hears of the rows that a follower has read", async () => {

@@ -8,7 +8,6 @@ import {
   StreamReads,
   WANTED_MS,
 } from "../../../core/replication/read_lease.ts";
-import { FEATURES } from "../../../core/ring/features.ts";
 
 const SLOT = 3;
 
@@ -17,7 +16,7 @@ function follower(reads = "followers") {
   const time = { ms: 0, wallMs: 1e12 };
   const clock = { monotonicMs: () => time.ms, wallMs: () => time.wallMs };
   const engine = { slot: () => ({ committedLsn: 10 }), failure: undefined as Error | undefined };
-  const ring = { version: 5, level: FEATURES.readLeases.level };
+  const ring = { version: 5 };
   const stream = new StreamReads();
   const session = { stream: { reads: stream }, epoch: 1, begun: true };
   const parts = { clock, engine, reads, ownership: { ring, promiseMs: 600, highest: () => 1 } };
@@ -114,11 +113,8 @@ Deno.test("rule 4: a follower takes a grant only with the owner's commit positio
   assertEquals(whyNot(), undefined);
 });
 
-Deno.test("only a node with reads: followers asks, and only from the ring level of read leases on", () => {
+Deno.test("only a node with reads: followers asks", () => {
   assertEquals([follower("leased").beat(), follower("confirmed").beat()], [undefined, undefined]);
-  const { ring, beat } = follower();
-  ring.level--;
-  assertEquals(beat(), undefined);
 });
 
 Deno.test("the sample of reads is bounded, and names each row once", () => {

@@ -30,7 +30,6 @@ export interface Shape {
   readonly epoch?: number;
   readonly isr?: readonly Name[];
   readonly lineage?: number;
-  readonly level?: number;
   readonly marks?: Partial<Record<Name, Partial<RingMember>>>;
 }
 
@@ -75,7 +74,7 @@ export class Trio {
 
   /** Gives the next ring to these nodes. */
   offer(shape: Shape, to: readonly Name[] = NAMES): Ring {
-    const { owner = "A", epoch = 1, isr = NAMES, lineage, level = LEVEL, marks = {} } = shape;
+    const { owner = "A", epoch = 1, isr = NAMES, lineage, marks = {} } = shape;
     const member = (id: Name) => ({ ref: refOf(id), address: `${id}:1`, leaving: false, ...marks[id] });
     const version = ++this.#version;
     const entry: SlotEntry = {
@@ -92,7 +91,7 @@ export class Trio {
       writer: MASTER,
       copies: NAMES.length,
       promiseMs: PROMISE_MS,
-      level,
+      level: LEVEL,
     };
     for (const name of to) this.nodes[name].rings.offer(ring);
     return ring;

@@ -91,13 +91,6 @@ Deno.test("slot clocks: a follower goes back with an owner that was suspended", 
   assertBehind(1);
 });
 
-Deno.test("slot clocks: the heartbeats of release 0.3 leave no offset after a pause", () => {
-  const { follower, beat, assertBehind } = pair();
-  beat([1, 2700, 1600, 525, 1, 400], { offsetsMs: [], followerWallMs: undefined });
-  assertBehind(11);
-  assertEquals(follower.clocks.offsetMs(SLOT), 0);
-});
-
 Deno.test("slot clocks: a pause between the readings of the two clocks is no step", () => {
   for (let pausedAt = 0; pausedAt < 12; pausedAt++) {
     const { clock, clocks } = machine();

@@ -6,7 +6,6 @@ import { RESULTS_MAX } from "../../../core/platform/limits.ts";
 import { Uncommitted } from "../../../core/replication/pending.ts";
 import type { Waiter, WriteRequest } from "../../../core/replication/write.ts";
 import { SlotOwner } from "../../../core/replication/slot_owner.ts";
-import { FEATURES } from "../../../core/ring/features.ts";
 import { fnv1a32Binary } from "../../../core/ring/keys.ts";
 import { RecentRecords } from "../../../core/storage/log/recent.ts";
 import { Outcome } from "../../../core/storage/log/record.ts";
@@ -65,12 +64,9 @@ Deno.test("slot owner: a retry that changes nothing is logged, and a delayed ear
 Deno.test("slot owner: a follower must have the start of the current term to join, even before it commits", async () => {
   const { engine, owner, self } = await newOwner();
   const other = { id: "other", incarnation: 1 };
-  const ring = { level: FEATURES.termHistory.level };
-  owner.adopt({ owner: self, epoch: 1, isr: [self], isrSeq: 1 }, [], ring);
-  await nextGroup(engine);
-  owner.adopt({ owner: self, epoch: 1, isr: [self, other], isrSeq: 2 }, [other], ring);
+  owner.adopt({ owner: self, epoch: 1, isr: [self, other], isrSeq: 2 }, [other]);
   const { committedLsn } = owner;
-  owner.adopt({ owner: self, epoch: 1, isr: [self], isrSeq: 3 }, [other], ring);
+  owner.adopt({ owner: self, epoch: 1, isr: [self], isrSeq: 3 }, [other]);
   assertEquals([owner.committedLsn, owner.neededLsn], [committedLsn, committedLsn + 1]);
   await engine.close();
 });
@@ -78,13 +74,15 @@ Deno.test("slot owner: a follower must have the start of the current term to joi
 Deno.test("slot owner: a write that waits for a delayed term gets its reply only when reads see it", async () => {
   const { engine, owner, self } = await newOwner();
   const answers: string[] = [];
+  const other = { id: "other", incarnation: 1 };
   owner.write(put(1), collect(answers));
+  owner.adopt({ owner: self, epoch: 1, isr: [self, other], isrSeq: 2 }, [other]);
   // The disk is full when the ring calls for a term, and has room again when the write is durable.
   const { append } = engine;
   engine.append = () => {
     throw new KvError("unavailable", "the disk is full");
   };
-  owner.adopt({ owner: self, epoch: 1, isr: [self], isrSeq: 1 }, [], { level: FEATURES.termHistory.level });
+  owner.adopt({ owner: self, epoch: 1, isr: [self], isrSeq: 3 }, []);
   engine.append = append;
   // As in a node, the replies go first. After each turn, a read must see what was acknowledged.
   const turns: [replies: number, version: number][] = [];

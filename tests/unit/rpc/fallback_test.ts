@@ -1,4 +1,4 @@
-/** Clients and commands fall back to gRPC when a peer accepts no direct stream: an older server, or a proxy. */
+/** Clients and commands fall back to gRPC when a peer accepts no direct stream, as a proxy does. */
 
 import { assertEquals } from "@std/assert";
 import { once } from "node:events";

@@ -431,7 +431,7 @@ Deno.test("unreadable sector: compaction reads past it, and reports the affected
     const copy = disk.copy();
     const engine = await openOn(copy, { compactBytesMin: 1, cacheBytesMax: 0 });
     copy.spoil(path, offset);
-    for (const shard of engine.recovered.files.shards) engine.recovered.files.renew(shard);
+    for (const partition of engine.recovered.files.partitions) engine.recovered.files.renew(partition);
     await engine.checkpoint();
     await engine.compacted();
     assertEquals(engine.failure, undefined, `${path} ${offset}`);

@@ -38,7 +38,7 @@ Deno.test("large slot: recovery, a snapshot's order and a salvage take many turn
   const lengths = [...engine.outgoingSnapshot(1, 0).records.map(({ length }) => length)];
   assert(lengths.filter((length) => length === 0).length >= 8);
   assert(await turnsOf(() => engine.rescue.salvage(1, 2)) >= 8);
-  assertEquals(engine.slot(1).rows, ROWS);
+  assertEquals(engine.slot(1).keys, ROWS);
   await engine.close();
 });
 

@@ -24,7 +24,6 @@ import { world } from "../router/world.ts";
 import { command, world as unitWorld } from "./world.ts";
 import { KeyspaceEvents } from "../../../core/router/pubsub/keyspace_events.ts";
 import { MemoryKeyspace } from "../keyspace/memory.ts";
-import { FEATURES } from "../../../core/ring/features.ts";
 
 const KEYS = Array.from({ length: 8 }, (_, i) => `key${i}`);
 const pairs = (count: number, stem = "f") =>
@@ -140,12 +139,6 @@ Deno.test("a step of a node's clock changes no TTL of a field, also in a copy or
   const deadline = await call("HPEXPIRETIME h FIELDS 1 f");
   // The backup's own clock has not stepped. It is the one that counts, as for keys.
   assertAlmostEquals(Number(await savedDeadline()), Number(deadline) - 3_600_000, 500);
-  // A client of release 0.5 gets it by the owner's clock.
-  const ring = await run(client.ring());
-  const { level } = ring;
-  Object.assign(ring, { level: FEATURES.storedDeadlines.level - 1 });
-  assertEquals(await savedDeadline(), deadline);
-  Object.assign(ring, { level });
   await call("HSETEX h EX 28 FIELDS 1 g v");
   for (const key of KEYS) await call(`COPY h ${key}`);
   for (const key of KEYS) assertMatch(await call(`HLEN h; HTTL ${key} FIELDS 2 f g`), /^3; 2\d 2\d$/, key);

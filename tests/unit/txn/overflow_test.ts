@@ -8,7 +8,6 @@ import { flattened, Superseded } from "../../../core/node/paged_strings.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { rangeOf } from "../../../core/ring/keys.ts";
-import { errorFromDetail } from "../../../core/rpc/errors.ts";
 import { kv } from "../../../core/rpc/messages.ts";
 import type { BatchReply } from "../../../core/txn/batch.ts";
 import type { SlotNews, WatchRequest } from "../../../proto/gen/kv/v1/kv.ts";
@@ -129,20 +128,4 @@ Deno.test("a string whose pages have arrived before its key's row is not read", 
   const rewrite = ({ rows }: Context) => rows.writePage(0, "k", name!, rows.readPage(0, "k", name!));
   await run(complete(slot, command(["k"], rewrite)));
   assertThrows(() => flattened(storage, { slot, space: 0, key: "k" }, storage.read(slot, "k")!), Superseded);
-});
-
-Deno.test("the watch of a backup that does not know long values is refused at the first", async () => {
-  for (const name of ["SET", "RPUSH"]) {
-    const { call, watch } = await withSmallPieces();
-    const backup = { anyOrder: true, rows: true, pages: true };
-    const running = await watch(backup);
-    await call(name, "k", VALUE);
-    const watches = [running, await watch(backup), await watch({ ...backup, longValues: true })];
-    const refusals = watches.map((news) => news.at(-1)!.refused);
-    assertEquals(refusals.map((each) => each && errorFromDetail(each).code), [
-      "forbidden",
-      "forbidden",
-      undefined,
-    ]);
-  }
 });
