@@ -10,7 +10,8 @@ import type { Store } from "./store/store.ts";
 import { systemHttpClient } from "./store/http_client.ts";
 import { systemSharedFiles } from "./store/shared_files.ts";
 import { environment, systemClock, systemRandom } from "../platform/system.ts";
-import { isMissingFile, readTextFile } from "../platform/text_input.ts";
+import { isMissingFile } from "../platform/file_input.ts";
+import { readTextFile } from "../platform/text_input.ts";
 
 /** Opens the store at a URL, without contacting it yet. `variable` reads the environment. @throws KvError `invalid` */
 export function openStore(url: string, variable = environment): Store {

@@ -10,8 +10,6 @@ import { closest, didYouMean, excerpt } from "./text.ts";
 
 /** The most YAML aliases in a configuration file. Each alias may double the work of the parser. */
 const ALIASES_MAX = 20;
-/** The spaces that come with text copied from a web page or a word processor. */
-const ODD_SPACE = /[\u00a0\u2000-\u200b\u202f\u2060\u3000\ufeff]/;
 const UNKNOWN_KEYS_SHOWN = 10;
 /** This many keys of a file are examined to tell whether it belongs to another program. */
 const KEYS_COMPARED = 200;
@@ -49,7 +47,7 @@ export function parseConfigFile(text: string, file: string): ConfigFile {
   const mapping = mappingIn(lines, file);
   if (typeof mapping === "string") {
     const keys = keyAtLine.filter((key) => key !== undefined);
-    return { given: new Map(), problems: [mapping, ...oddSpacesIn(lines, file)], isForeign: isForeign(keys) };
+    return { given: new Map(), problems: [mapping], isForeign: isForeign(keys) };
   }
   // The parser reports no positions. But most files have each key at the start of a line.
   const lineOf = (key: string) => keyAtLine.indexOf(key) + 1;
@@ -62,7 +60,6 @@ export function parseConfigFile(text: string, file: string): ConfigFile {
   if (unknown.length > problems.length) {
     problems.push(`${file}: ${unknown.length - problems.length} more keys are not settings`);
   }
-  if (unknown.length > 0) problems.push(...oddSpacesIn(lines, file));
   const given: Given = new Map();
   for (const name of SETTING_NAMES.filter((name) => Object.hasOwn(mapping, name))) {
     const line = lineOf(name);
@@ -74,17 +71,6 @@ export function parseConfigFile(text: string, file: string): ConfigFile {
     });
   }
   return { given, problems, isForeign: isForeign(keys) };
-}
-
-/** Describes the first character outside a comment that looks like a space, but is none in YAML. */
-function oddSpacesIn(lines: readonly string[], file: string): string[] {
-  for (const [i, line] of lines.entries()) {
-    const odd = ODD_SPACE.exec(line.split("#")[0]!)?.[0];
-    if (odd === undefined) continue;
-    const code = odd.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0");
-    return [`${file}:${i + 1}: has a no-break or invisible space (U+${code}): replace it with a plain space`];
-  }
-  return [];
 }
 
 /** Parses the YAML, and returns its top-level mapping, or the text of an error. */

@@ -1,37 +1,39 @@
 /**
  * The one reader of text that people save: whole small files, and streams of lines.
  *
- * It reads UTF-8 and UTF-16, with or without a byte order mark, and takes LF, CRLF and CR as line ends. It refuses
- * everything else with the name of the input, the line and the cause. No error quotes the input, which may be a secret.
- * Time is linear in the input, and memory is bounded by the limit. The client uses it too, so it runs on Node and Bun.
+ * Text is UTF-8, unless a byte order mark says otherwise (the WHATWG Encoding Standard). LF, CRLF and CR end a line.
+ * No error quotes the input, which may be a secret. Time is linear in the input, and memory is bounded by the limit.
  */
 
-import { closeSync, openSync, readSync } from "node:fs";
-import { KvError, messageOf } from "./errors.ts";
+import { getBOMEncoding } from "@exodus/bytes/encoding-lite.js";
+import { binaryFromText, bytesFromBinary, joined, readBinary } from "./bytes.ts";
+import { KvError } from "./errors.ts";
+import { fileChunks, readSmallFile } from "./file_input.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "./limits.ts";
 import { utf8 } from "./text.ts";
 
-/** The default limit of a file that is read whole. */
-export const FILE_BYTES_MAX = 2 ** 20;
 /** The default limit of a line: the longest key and value with every byte written as `\u00HH`, and some syntax. */
 export const LINE_BYTES_MAX = 6 * (KEY_BYTES_MAX + VALUE_BYTES_MAX) + 1024;
 
 const LF = 10;
-const CR = 13;
 const LINE_END = /\r\n?|\n/;
-const CHUNK_BYTES = 2 ** 16;
-/** This many bytes at the start of an input identify its encoding. */
-const SIGNATURE_BYTES = 4;
+const NOT_ASCII = /[\x80-\xff]/;
+/** The most bytes that are split into one batch of lines. */
+const BATCH_BYTES = 2 ** 16;
+/** The length of the longest byte order mark. */
+const MARK_BYTES = 3;
 
-/** A line of an input, without its line end. */
+/** A line of an input, without its line end. It is bytes until it is read, so a skipped comment may have any bytes. */
 export class Line {
+  #text: string | undefined;
+
   constructor(
     /** The name of the input: a path, or "standard input". */
     private readonly source: string,
     /** The line's number, starting at 1. Blank lines count. */
     readonly number: number,
-    /** The line's text, or its bytes if it is not UTF-8. */
-    private readonly decoded: string | Uint8Array,
+    /** The line's bytes, as a binary string. */
+    private readonly binary: string,
   ) {}
 
   /** The line's place for messages, such as `keys.jsonl, line 7`. */
@@ -41,9 +43,7 @@ export class Line {
 
   /** Whether the line matches a pattern for its start. The rest may be in any encoding, as that of a comment may. */
   startsWith(pattern: RegExp): boolean {
-    return pattern.test(
-      typeof this.decoded === "string" ? this.text() : new TextDecoder().decode(this.decoded),
-    );
+    return pattern.test(new TextDecoder().decode(bytesFromBinary(this.binary)));
   }
 
   /**
@@ -52,47 +52,39 @@ export class Line {
    * @throws KvError `invalid` if the line is not UTF-8. The caller may go on with the next line.
    */
   text(): string {
-    const { decoded } = this;
-    if (typeof decoded === "string") return decoded.startsWith("\ufeff") ? decoded.slice(1) : decoded;
-    const cause = "it may be Latin-1, Windows-1252 or binary data. Save it as UTF-8";
-    throw new KvError("invalid", `${this.place} is not UTF-8: ${cause}`);
+    const { binary } = this;
+    this.#text ??= NOT_ASCII.test(binary) ? utf8(bytesFromBinary(binary))?.replace(/^\ufeff/, "") : binary;
+    // A zero byte is valid UTF-8, but no text has one.
+    if (this.#text === undefined || this.#text.includes("\0")) throw notText(this.place);
+    return this.#text;
   }
+}
+
+function notText(place: string): KvError {
+  return new KvError("invalid", `${place} is not UTF-8 text. Save it as UTF-8`);
 }
 
 /**
- * The text of a small file, with LF as its only line end. The path may name a pipe or a device.
+ * The text of a small file, with LF as its only line end.
  *
- * @throws KvError `too-large` or `invalid`; see also {@link isMissingFile}
+ * @throws KvError `too-large` or `invalid`
  */
-export function readTextFile(path: string, bytesMax: number = FILE_BYTES_MAX): string {
-  const reader = new LineReader(path, Infinity);
-  let text = "";
-  let length = 0;
-  const append = (batches: Iterable<Line[]>) => {
-    for (const lines of batches) text += lines.map((line) => line.text()).join("\n") + "\n";
-  };
-  for (const chunk of fileChunks(path)) {
-    length += chunk.length;
-    if (length > bytesMax) {
-      throw new KvError("too-large", `${path} has more than ${bytesMax} bytes, the limit for this file`);
-    }
-    append(reader.push(chunk));
-  }
-  append(reader.end());
-  return text;
+export function readTextFile(path: string, bytesMax?: number): string {
+  const lines = linesOf([readSmallFile(path, bytesMax)], path, Infinity);
+  return Array.from(lines, (line) => `${line.text()}\n`).join("");
 }
 
-/** Whether a function of this module threw `error` because the file does not exist. */
-export function isMissingFile(error: unknown): boolean {
-  return error instanceof KvError && systemCode(error.cause) === "ENOENT";
+/** The content of a text file as a binary string, with its line ends, and with any bytes that are not UTF-8. */
+export function readFileForEditing(path: string): string {
+  return new Transcoder(path).convert(readSmallFile(path, Infinity), true);
 }
 
 /**
  * The lines of a stream, in batches: awaiting every line would cost more than reading it. A line is delivered as soon as
  * its end arrives, and the last one needs no end. `source` names the input in errors.
  *
- * @throws KvError `too-large` for a line of more than `bytesMax` bytes, `invalid` for an encoding that is not read. All
- * earlier lines have been delivered by then.
+ * @throws KvError `too-large` for a line of more than `bytesMax` bytes, after all earlier lines; `invalid` if the input
+ * is not in the encoding that its byte order mark names
  */
 export async function* lineBatches(
   stream: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
@@ -100,7 +92,7 @@ export async function* lineBatches(
   bytesMax: number = LINE_BYTES_MAX,
 ): AsyncGenerator<Line[]> {
   const reader = new LineReader(source, bytesMax);
-  for await (const chunk of stream) yield* reader.push(chunk);
+  for await (const chunk of stream) yield* reader.read(chunk);
   yield* reader.end();
 }
 
@@ -114,165 +106,80 @@ export async function* readLines(
 }
 
 /** Yields the lines of a file of any size, like {@link readLines}, but reads synchronously. */
-export function* fileLines(path: string, bytesMax: number = LINE_BYTES_MAX): Generator<Line> {
-  const reader = new LineReader(path, bytesMax);
-  for (const chunk of fileChunks(path)) for (const lines of reader.push(chunk)) yield* lines;
+export function fileLines(path: string, bytesMax: number = LINE_BYTES_MAX): Generator<Line> {
+  return linesOf(fileChunks(path), path, bytesMax);
+}
+
+function* linesOf(chunks: Iterable<Uint8Array>, source: string, bytesMax: number): Generator<Line> {
+  const reader = new LineReader(source, bytesMax);
+  for (const chunk of chunks) for (const lines of reader.read(chunk)) yield* lines;
   for (const lines of reader.end()) yield* lines;
 }
 
-const FILE_PROBLEMS: Readonly<Record<string, string>> = {
-  ENOENT: "there is no such file",
-  ENOTDIR: "a part of the path is not a directory",
-  EISDIR: "it is a directory",
-  EACCES: "permission denied",
-};
+/** Converts chunks to UTF-8, as binary strings. Input that needs no conversion is left for {@link Line} to validate. */
+class Transcoder {
+  /** Undefined until the place of the byte order mark has arrived. */
+  #decoder: InstanceType<typeof TextDecoder> | undefined;
+  /** The input so far, while there is no decoder. */
+  #start: Uint8Array = new Uint8Array();
 
-function systemCode(error: unknown): string {
-  return error instanceof Error && "code" in error ? String(error.code) : "";
-}
+  constructor(private readonly source: string) {}
 
-/** Yields the content of a file in chunks. Each chunk is valid until the next one is read. */
-function* fileChunks(path: string): Generator<Uint8Array> {
-  let file: number | undefined;
-  try {
-    file = openSync(path, "r");
-    const buffer = new Uint8Array(CHUNK_BYTES);
-    for (let count; (count = readSync(file, buffer, 0, buffer.length, null)) > 0;) {
-      yield buffer.subarray(0, count);
+  convert(chunk: Uint8Array, isLast: boolean): string {
+    if (this.#decoder === undefined) {
+      chunk = this.#start = joined([this.#start, chunk]);
+      // A short first line must not wait for more input: a person may be typing.
+      if (chunk.length < MARK_BYTES && !chunk.includes(LF) && !isLast) return "";
+      this.#decoder = new TextDecoder(getBOMEncoding(chunk) ?? "utf-8", { fatal: true });
     }
-  } catch (cause) {
-    const problem = FILE_PROBLEMS[systemCode(cause)] ?? messageOf(cause);
-    throw new KvError("invalid", `${path}: cannot be read: ${problem}`, {}, { cause });
-  } finally {
-    if (file !== undefined) closeSync(file);
+    if (this.#decoder.encoding === "utf-8") return readBinary(chunk);
+    try {
+      return binaryFromText(this.#decoder.decode(chunk, { stream: !isLast }));
+    } catch {
+      throw notText(this.source);
+    }
   }
-}
-
-type Encoding = "utf-8" | "utf-16le" | "utf-16be";
-
-/**
- * Detects the encoding from the first bytes of an input. Without a byte order mark, zero bytes give UTF-16 and UTF-32
- * away, since all of kv's formats begin with ASCII.
- */
-function encodingOf(start: Uint8Array, source: string): Encoding {
-  const hex = Array.from(start.subarray(0, SIGNATURE_BYTES), (byte) => byte.toString(16).padStart(2, "0"));
-  const startsWith = (pattern: RegExp) => pattern.test(hex.join(""));
-  const refuse = (what: string) => new KvError("invalid", `${source} is ${what}`);
-  if (startsWith(/^(fffe0000|0000feff|(?!00)..000000|000000(?!00))/)) {
-    throw refuse("UTF-32: save it as UTF-8");
-  }
-  if (startsWith(/^1f8b/)) throw refuse("compressed with gzip (as a backup is), not plain text");
-  if (startsWith(/^504b0304/)) throw refuse("a ZIP archive, not plain text");
-  if (startsWith(/^(fffe|((?!00)..00){2})/)) return "utf-16le";
-  return startsWith(/^(feff|(00(?!00)..){2})/) ? "utf-16be" : "utf-8";
 }
 
 /** Turns chunks of bytes into batches of lines. It keeps no reference to a chunk. */
 class LineReader {
-  /** The input's encoding, or undefined until enough of it has arrived. */
-  #encoding: Encoding | undefined;
-  #utf16: InstanceType<typeof TextDecoder> | undefined;
-  /**
-   * The input that is not split into lines yet, in the first `#length` bytes: the unfinished line in UTF-8 or, while
-   * the encoding is unknown, the first bytes of the input.
-   */
-  #buffer = new Uint8Array(256);
-  #length = 0;
+  readonly #transcoder: Transcoder;
+  /** The line whose end has not arrived yet, as a binary string. */
+  #unfinished = "";
   /** Whether the last line ended with CR, so that an LF that comes next belongs to it. */
   #isAfterCr = false;
   #delivered = 0;
 
-  constructor(private readonly source: string, private readonly bytesMax: number) {}
+  constructor(private readonly source: string, private readonly bytesMax: number) {
+    this.#transcoder = new Transcoder(source);
+  }
 
-  *push(chunk: Uint8Array): Generator<Line[]> {
-    if (this.#encoding === undefined) {
-      this.#append(chunk);
-      // A short first line must not wait for more input: a person may be typing.
-      if (this.#length >= SIGNATURE_BYTES || chunk.includes(LF)) yield* this.#begin();
-    } else {
-      yield* this.#split(this.#utf16 === undefined ? chunk : this.#transcode(chunk, true));
+  *read(chunk: Uint8Array): Generator<Line[]> {
+    for (let from = 0; from < chunk.length; from += BATCH_BYTES) {
+      yield* this.#split(this.#transcoder.convert(chunk.subarray(from, from + BATCH_BYTES), false));
     }
   }
 
   *end(): Generator<Line[]> {
-    if (this.#encoding === undefined) yield* this.#begin();
-    if (this.#utf16 !== undefined) yield* this.#split(this.#transcode(new Uint8Array(), false));
-    if (this.#length > 0) yield this.#take();
+    yield* this.#split(this.#transcoder.convert(new Uint8Array(), true));
+    if (this.#unfinished !== "") yield [this.#line(this.#unfinished)];
   }
 
-  *#begin(): Generator<Line[]> {
-    const start = this.#buffer.slice(0, this.#length);
-    this.#length = 0;
-    this.#encoding = encodingOf(start, this.source);
-    if (this.#encoding !== "utf-8") this.#utf16 = new TextDecoder(this.#encoding, { fatal: true });
-    yield* this.push(start);
+  *#split(binary: string): Generator<Line[]> {
+    if (binary === "") return;
+    const parts = binary.slice(this.#isAfterCr && binary.startsWith("\n") ? 1 : 0).split(LINE_END);
+    this.#isAfterCr = binary.endsWith("\r");
+    parts[0] = this.#unfinished + parts[0];
+    const tooLong = parts.findIndex((part) => part.length > this.bytesMax);
+    this.#unfinished = parts.pop()!;
+    const finished = tooLong < 0 ? parts : parts.slice(0, tooLong);
+    if (finished.length > 0) yield finished.map((part) => this.#line(part));
+    if (tooLong < 0) return;
+    const { place } = this.#line("");
+    throw new KvError("too-large", `${place} has more than ${this.bytesMax} bytes, the limit for a line`);
   }
 
-  #transcode(chunk: Uint8Array, stream: boolean): Uint8Array {
-    try {
-      return new TextEncoder().encode(this.#utf16!.decode(chunk, { stream }));
-    } catch {
-      const where = `in line ${this.#delivered + 1} or later`;
-      throw new KvError("invalid", `${this.source} is UTF-16, but cut off or corrupt ${where}`);
-    }
+  #line(binary: string): Line {
+    return new Line(this.source, ++this.#delivered, binary);
   }
-
-  /**
-   * Splits UTF-8 into lines. It works in pieces of at most `bytesMax`, so only the first line of a piece can be too
-   * long.
-   */
-  *#split(bytes: Uint8Array): Generator<Line[]> {
-    const step = Math.min(CHUNK_BYTES, this.bytesMax);
-    for (let from = 0; from < bytes.length; from += step) {
-      const skipped = this.#isAfterCr && bytes[from] === LF ? 1 : 0;
-      const piece = bytes.subarray(from + skipped, from + step);
-      this.#isAfterCr = piece.at(-1) === CR;
-      const ends = [piece.indexOf(LF), piece.indexOf(CR)].filter((at) => at >= 0);
-      if (this.#length + Math.min(piece.length, ...ends) > this.bytesMax) {
-        const { place } = new Line(this.source, this.#delivered + 1, "");
-        throw new KvError("too-large", `${place} has more than ${this.bytesMax} bytes, the limit for a line`);
-      }
-      if (ends.length === 0) {
-        this.#append(piece);
-        continue;
-      }
-      const last = Math.max(piece.lastIndexOf(LF), piece.lastIndexOf(CR));
-      this.#append(piece.subarray(0, piece[last] === LF && piece[last - 1] === CR ? last - 1 : last));
-      const lines = this.#take();
-      this.#append(piece.subarray(last + 1));
-      yield lines;
-    }
-  }
-
-  #append(bytes: Uint8Array): void {
-    const length = this.#length + bytes.length;
-    if (length > this.#buffer.length) {
-      const larger = new Uint8Array(Math.max(length, 2 * this.#buffer.length));
-      larger.set(this.#buffer.subarray(0, this.#length));
-      this.#buffer = larger;
-    }
-    this.#buffer.set(bytes, this.#length);
-    this.#length = length;
-  }
-
-  /** Empties the buffer, which holds whole lines without the end of the last one. */
-  #take(): Line[] {
-    const bytes = this.#buffer.subarray(0, this.#length);
-    this.#length = 0;
-    const texts = utf8(bytes)?.split(LINE_END) ?? decodeEach(bytes);
-    return texts.map((text) => new Line(this.source, ++this.#delivered, text));
-  }
-}
-
-/** Splits bytes into lines, and decodes each by itself. This is the slow path, for when some lines are not UTF-8. */
-function decodeEach(bytes: Uint8Array): (string | Uint8Array)[] {
-  const texts: (string | Uint8Array)[] = [];
-  let from = 0;
-  for (let at = 0; at <= bytes.length; at++) {
-    if (at < bytes.length && bytes[at] !== LF && bytes[at] !== CR) continue;
-    texts.push(utf8(bytes.subarray(from, at)) ?? bytes.slice(from, at));
-    if (bytes[at] === CR && bytes[at + 1] === LF) at++;
-    from = at + 1;
-  }
-  return texts;
 }

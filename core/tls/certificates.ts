@@ -9,7 +9,7 @@ import { allows, type Certificate, parseCertificate, type Usage } from "./x509.t
 import { KvError, messageOf } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
 import type { Cancel, Claims, World } from "../platform/ports.ts";
-import { isMissingFile } from "../platform/text_input.ts";
+import { isMissingFile } from "../platform/file_input.ts";
 import type { TlsTransition, TlsUse } from "./transition.ts";
 
 /** Every server has this DNS name in its certificate, whatever its address is. */

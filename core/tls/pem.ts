@@ -5,7 +5,7 @@
 
 import { Buffer } from "node:buffer";
 import { KvError, messageOf } from "../platform/errors.ts";
-import { FILE_BYTES_MAX, fileLines, type Line } from "../platform/text_input.ts";
+import { readSmallFile } from "../platform/file_input.ts";
 import { type Certificate, parseCertificate } from "./x509.ts";
 
 interface Block {
@@ -80,25 +80,17 @@ const BOUNDARY = /(-----(?:BEGIN|END) [A-Z0-9 ]{1,40}-----)/;
 function scan(path: string): { blocks: Block[]; isBinary: boolean } {
   const blocks: Block[] = [];
   let open: { -readonly [Field in keyof Block]: Block[Field] } | undefined;
-  let length = 0;
-  let isBinary = false;
-  for (const line of fileLines(path, FILE_BYTES_MAX)) {
-    const text = textOf(line);
-    isBinary ||= text.includes(UNREADABLE);
-    length += text.length + 1;
-    if (length > FILE_BYTES_MAX) {
-      throw new KvError(
-        "too-large",
-        `${path} has more than ${FILE_BYTES_MAX} bytes, the limit for a PEM file`,
-      );
-    }
-    for (const part of text.split(BOUNDARY)) {
+  // PEM is ASCII, whatever an editor has saved it as: zero bytes are padding, and comments may have any bytes.
+  const text = new TextDecoder().decode(readSmallFile(path)).replaceAll("\0", "");
+  for (const [i, line] of text.split(/\r\n?|\n/).entries()) {
+    const place = `${path}, line ${i + 1}`;
+    for (const part of line.split(BOUNDARY)) {
       if (open === undefined) {
         if (!part.startsWith("-----BEGIN ") || !BOUNDARY.test(part)) continue;
         open = {
           label: part.slice("-----BEGIN ".length, -5),
           base64: "",
-          place: line.place,
+          place,
           isEncrypted: false,
         };
       } else if (part === `-----END ${open.label}-----`) {
@@ -109,25 +101,12 @@ function scan(path: string): { blocks: Block[]; isBinary: boolean } {
       } else if (/^[\sA-Za-z0-9+/=]*$/.test(part)) {
         open.base64 += part.replaceAll(/\s/g, "");
       } else {
-        throw new KvError("invalid", `${line.place}: the PEM block is corrupt: this line is not base64`);
+        throw new KvError("invalid", `${place}: the PEM block is corrupt: this line is not base64`);
       }
     }
   }
   if (open !== undefined) {
     throw new KvError("invalid", `${open.place}: the PEM block is truncated: it has no END line`);
   }
-  return { blocks, isBinary };
-}
-
-const UNREADABLE = "\ufffd";
-
-/**
- * Returns the text of a line, or a placeholder if it is not UTF-8. Comments between the blocks may be in any encoding.
- */
-function textOf(line: Line): string {
-  try {
-    return line.text();
-  } catch {
-    return UNREADABLE.repeat(80);
-  }
+  return { blocks, isBinary: text.includes("\ufffd") };
 }

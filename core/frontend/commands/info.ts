@@ -57,7 +57,7 @@ function serverFields(session: ClientSession): Fields {
   const { server, world: { clock, random } } = session;
   const memo = session.shared(Memo);
   const seconds = Math.floor((clock.monotonicMs() - server.startedMs) / 1000);
-  memo.runId ??= Array.from(random.bytes(20), (byte) => byte.toString(16).padStart(2, "0")).join("");
+  memo.runId ??= random.bytes(20).toHex();
   return {
     redis_version: server.parameters.get("redis-version"),
     kv_version: server.process.version,

@@ -62,7 +62,7 @@ export class DirectiveReader {
     for (const line of lines) {
       if (line.startsWith(/^\s*(#|$)/)) continue;
       this.add(
-        wordsOf(line.text().trim(), line.place),
+        wordsOf(line.text(), line.place),
         line.place,
         this.#depth === 0 ? line.number : undefined,
         editedAtMs,

@@ -2,10 +2,11 @@
 
 import { COMMAND_LINE, type Directive } from "./syntax.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
+import { readTextFile } from "../../platform/text_input.ts";
 
 /** Returns the password in a file, without the white space around it. Throws if there is none. */
 export function readPasswordFile(path: string): string {
-  const password = new TextDecoder("utf-8", { fatal: true }).decode(Deno.readFileSync(path)).trim();
+  const password = readTextFile(path).trim();
   if (password === "") throw new Error("the file is empty");
   return password;
 }
@@ -30,7 +31,9 @@ export function withPasswordFiles(users: readonly Directive[], directory: string
       result[at] = { ...user, values: [...user.values, `>${readPasswordFile(path)}`] };
     }
   } catch (cause) {
-    throw new KvError("invalid", `--user-passwords: ${path}: ${messageOf(cause)}`, {}, { cause });
+    // The reader's errors name the file themselves.
+    const problem = cause instanceof KvError ? cause.message : `${path}: ${messageOf(cause)}`;
+    throw new KvError("invalid", `--user-passwords: ${problem}`, {}, { cause });
   }
   return result;
 }

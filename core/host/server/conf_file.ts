@@ -7,10 +7,10 @@ import type { UserFiles } from "./user_files.ts";
 import { ifExists } from "../if_exists.ts";
 import { type Conf, PARAMETER_NAMES, parameterOf, SPELLINGS } from "../../frontend/config/parameters.ts";
 import type { ConfFile } from "../../frontend/session.ts";
-import { binaryFromText, bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import { binaryFromText, bytesFromBinary } from "../../platform/bytes.ts";
 import { systemDisk } from "../../platform/disk.ts";
 import { KvError, messageOf, quietly } from "../../platform/errors.ts";
-import { readTextFile } from "../../platform/text_input.ts";
+import { readFileForEditing } from "../../platform/text_input.ts";
 import type { User } from "../../../proto/gen/kv/v1/ring.ts";
 
 /** Redis' own heading for the lines that it adds. */
@@ -111,7 +111,7 @@ async function replaceConf(
   const before = info === undefined ? [] : directivesInFile(path);
   const edits = editsOf(before);
   if (edits.length === 0 && info !== undefined) return before;
-  const content = edited(info === undefined ? "" : contentOf(path), edits);
+  const content = edited(info === undefined ? "" : readFileForEditing(path), edits);
   const draft = Deno.makeTempFileSync({ dir: dirname(path), prefix: ".kv-", suffix: ".tmp" });
   try {
     Deno.writeFileSync(draft, bytesFromBinary(content));
@@ -131,15 +131,6 @@ async function replaceConf(
   } finally {
     quietly(() => Deno.removeSync(draft));
   }
-}
-
-/**
- * Reads the file as a binary string, since a comment may have any encoding. A file in UTF-16, which has zero bytes, is
- * converted to UTF-8.
- */
-function contentOf(path: string): string {
-  const bytes = Deno.readFileSync(path);
-  return bytes.includes(0) ? binaryFromText(readTextFile(path, Infinity)) : readBinary(bytes);
 }
 
 /**

@@ -82,7 +82,7 @@ function uncommittedStarts({ tail }: Log): LogRecord[] {
 
 /** The record that starts a new term at the end of the log. It also deletes the oldest term if there are too many. */
 export function termStart(log: Log, epoch: number, members: number[], random: Random): EncodedRecord {
-  const id = Array.from(random.bytes(ID_BYTES), (byte) => byte.toString(16).padStart(2, "0")).join("");
+  const id = random.bytes(ID_BYTES).toHex();
   const term = { id, epoch, startLsn: log.lastLsn + 1, members };
   const row = { type: RowType.String, value: new Uint8Array(0), expiresAtMs: 0 };
   const effects: Effect[] = [{ space: Space.Terms, key: keyOf(term), row, expired: false }];

@@ -229,6 +229,14 @@ Deno.test("CONFIG REWRITE changes only the lines that it must, and adds the flag
   assertEquals([...Deno.readDirSync(directory.path)].length, 3);
 });
 
+Deno.test("a password keeps its bytes in a redis.conf with a Latin-1 comment", async () => {
+  await using directory = await TempDirectory.make();
+  const path = `${directory.path}/redis.conf`;
+  const password = "pä\ufffd\u00a0";
+  Deno.writeFileSync(path, bytesFromBinary(`# caf\xe9\n requirepass ${binaryFromText(password)} \t\r\n`));
+  assertEquals((await read(path)).conf.requirepass, password);
+});
+
 Deno.test("CONFIG REWRITE takes a file in UTF-16, makes a deleted one anew, and leaves a broken one alone", async () => {
   await using directory = await TempDirectory.make();
   const path = `${directory.path}/redis.conf`;

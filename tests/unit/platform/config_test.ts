@@ -353,13 +353,3 @@ Deno.test("suggest: near names only", () => {
   };
   for (const [typed, name] of Object.entries(expected)) assertEquals(closest(typed, known), name, typed);
 });
-
-Deno.test("config: a no-break space that spoils a line is named", () => {
-  const cases = [["msn:\u00a013", "1", "00A0"], ["# a\u00a0b\nmsn\u202f: 13", "2", "202F"]] as const;
-  for (const [text, line, code] of cases) {
-    assertEquals(
-      parseConfigFile(text, "cfg.yaml").problems.at(-1),
-      `cfg.yaml:${line}: has a no-break or invisible space (U+${code}): replace it with a plain space`,
-    );
-  }
-});

@@ -1,9 +1,11 @@
 /** The shared reader of text: encodings, line ends, limits, and errors that name the place. */
 
-import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
+import { gzipSync } from "node:zlib";
 import { KvError } from "../../../core/platform/errors.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../core/platform/limits.ts";
-import { fileLines, isMissingFile, readLines, readTextFile } from "../../../core/platform/text_input.ts";
+import { isMissingFile } from "../../../core/platform/file_input.ts";
+import { fileLines, readLines, readTextFile } from "../../../core/platform/text_input.ts";
 
 const utf8 = (text: string) => Buffer.from(text);
 const utf16le = (text: string) => Buffer.from(text, "utf16le");
@@ -22,6 +24,7 @@ Deno.test("every encoding and line end gives the same lines, however the stream 
   for (const encode of [utf8, utf16le, utf16be]) {
     for (const end of ["\n", "\r\n", "\r"]) {
       for (const [bom, last] of [["", ""], ["\ufeff", ""], ["", end], ["\ufeff", end]]) {
+        if (bom === "" && encode !== utf8) continue;
         const bytes = encode(bom + lines.join(end) + last);
         for (const size of [1, 2, 3, 5, 1000]) assertEquals(await texts(chunks(bytes, size)), lines);
       }
@@ -29,6 +32,7 @@ Deno.test("every encoding and line end gives the same lines, however the stream 
   }
   assertEquals(await texts([]), []);
   assertEquals(await texts([utf8("a")]), ["a"]);
+  assertEquals(await texts([utf8("\ufffd")]), ["\ufffd"]);
   assertEquals(await texts([utf8("\ufeffa\r\n\ufeffb\rc\n\r\nd")]), ["a", "b", "c", "", "d"]);
 });
 
@@ -37,15 +41,27 @@ Deno.test("a line that is not UTF-8 is named, and its neighbours are read", asyn
   for (const size of [1, 100]) {
     const lines = await Array.fromAsync(readLines(chunks(bytes, size), "menu.txt"));
     assertEquals([0, 1, 3].map((i) => lines[i]!.text()), ["one", "", "four"]);
-    assertThrows(() => lines[2]!.text(), KvError, "menu.txt, line 3 is not UTF-8: it may be Latin-1");
+    assertThrows(() => lines[2]!.text(), KvError, "menu.txt, line 3 is not UTF-8 text. Save it as UTF-8");
     assertEquals(lines.length, 4);
   }
 });
 
-Deno.test("input that is not plain text is refused by name", async () => {
-  const cases = [["fffe000061000000", "UTF-32"], ["1f8b0800", "gzip"], ["fffe610062", "UTF-16, but cut off"]];
-  for (const [hex, cause] of cases) {
-    await assertRejects(() => texts([Buffer.from(hex!, "hex")]), KvError, cause);
+Deno.test("what cannot be decoded is refused with one message, and never misread", async () => {
+  const inputs = [
+    Buffer.from("caf\xe9\n", "latin1"),
+    utf16le("a: 1\n"),
+    utf16be("a: 1\n"),
+    utf16le("\ufeffab").subarray(0, -1),
+    utf16le("\ufeffa\ud800\n"),
+    // UTF-32, in both byte orders and without a mark
+    ...["fffe000061000000", "0000feff00000061", "61000000"].map((hex) => Buffer.from(hex, "hex")),
+    gzipSync("a: 1\n"),
+  ];
+  for (const bytes of inputs) {
+    for (const size of [1, 100]) {
+      const { message } = await assertRejects(() => texts(chunks(bytes, size)), KvError);
+      assertMatch(message, /^in(, line 1)? is not UTF-8 text\. Save it as UTF-8$/);
+    }
   }
 });
 

@@ -26,6 +26,7 @@ Deno.test("user passwords: a line's end and a byte order mark are no part of one
     assertEquals(shopWith(content, "on").accepts("a b"), true);
   }
   assertThrows(() => shopWith("\ufeff\r\n", "on"), Error, "shop: the file is empty");
+  assertThrows(() => shopWith("a\0b\0", "on"), Error, "shop, line 1 is not UTF-8 text");
 });
 
 Deno.test("user passwords: no rule undoes the file's password", () => {

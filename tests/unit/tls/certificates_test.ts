@@ -245,7 +245,7 @@ Deno.test(
       ["tls.key", ssl.read("ca.key"), /does not match/],
       ["ca.crt", ssl.read("ca.crt") + cert.slice(0, 200), /ca.crt, line \d+: .*truncated/],
       ["ca.crt", "", /has no certificate in PEM/],
-      ["ca.crt", "text\n".repeat(300_000), /the limit for a PEM file/],
+      ["ca.crt", "text\n".repeat(300_000), /the limit for this file/],
     ];
     for (const [file, content, expected] of cases) {
       const directory = ssl.install("server", ["ca"], ["leaf"]);
