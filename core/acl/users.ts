@@ -6,7 +6,7 @@ import { Right } from "./needs.ts";
 import { Acl, ADMIN_DENIALS, ALL_RIGHTS, RuleError, userWith } from "./rules.ts";
 import { serverWideAfter } from "./server_wide.ts";
 import { readBinary } from "../platform/bytes.ts";
-import { EARLY_KEY_BYTES_MAX } from "../platform/limits.ts";
+import { USUAL_KEY_BYTES_MAX } from "../platform/limits.ts";
 import type { ChangeUserRequest, UserEdit } from "../../proto/gen/kv/v1/admin.ts";
 import { KeyAccess, type Rule, type User } from "../../proto/gen/kv/v1/ring.ts";
 
@@ -106,8 +106,8 @@ function withAdmin(user: User, admin: boolean): User {
 
 function withGrant(user: User, grant: Rule): User | string {
   const prefix = readBinary(grant.prefix);
-  if (prefix.length > EARLY_KEY_BYTES_MAX) {
-    return `the prefix has ${prefix.length} bytes, over the limit of ${EARLY_KEY_BYTES_MAX}`;
+  if (prefix.length > USUAL_KEY_BYTES_MAX) {
+    return `the prefix has ${prefix.length} bytes, over the limit of ${USUAL_KEY_BYTES_MAX}`;
   }
   if (prefix === "" && grant.access === KeyAccess.NONE) return { ...withAdmin(user, false), rules: [] };
   if (user.acl !== undefined && isOverridden(user, prefix, grant.access)) {

@@ -1,17 +1,11 @@
 /** Finds the limits of the target cluster, so that import and restore can refuse a key before they write any. */
 
 import type { Client } from "../client/api.ts";
-import {
-  EARLY_ELEMENT_BYTES_MAX,
-  ELEMENT_BYTES_MAX,
-  NAME_BYTES,
-  WHOLE_ELEMENT_BYTES_MAX,
-} from "../keyspace/redis/collection.ts";
+import { ELEMENT_BYTES_MAX, NAME_BYTES } from "../keyspace/redis/collection.ts";
 import { KvError } from "../platform/errors.ts";
 import { limitInOldRefusal } from "../platform/error_reasons.ts";
-import { EARLY_KEY_BYTES_MAX, KEY_BYTES_MAX, STRING_BYTES_MAX, VALUE_BYTES_MAX } from "../platform/limits.ts";
+import { KEY_BYTES_MAX, STRING_BYTES_MAX, VALUE_BYTES_MAX } from "../platform/limits.ts";
 import { ALL_FEATURES, type Features, featuresOf } from "../ring/features.ts";
-import { keyBytesMaxAt } from "../ring/key_limit.ts";
 
 export interface Limits {
   readonly keyBytesMax: number;
@@ -57,7 +51,7 @@ export async function clusterLimits(client: Client, prefix: Uint8Array = new Uin
   const lowest = (name: keyof Settings) =>
     Math.min(others[name], ...nodes.flatMap((node) => node[name] ?? []));
   return {
-    keyBytesMax: Math.min(lowest("keyBytesMax"), keyBytesMaxAt(ring)),
+    keyBytesMax: lowest("keyBytesMax"),
     valueBytesMax: lowest("valueBytesMax"),
     features: featuresOf(ring),
     databases: ring.databases,
@@ -93,7 +87,7 @@ export function limitViolation(
   limits: Limits,
   { keyBytes, valueBytes, isCollection, nameBytes = 0, hasFieldTtls, hasStreamExtensions, isOfModule }: Sizes,
 ): string | undefined {
-  const { largeValues, longKeys, streamExtensions, wideTags } = limits.features;
+  const { largeValues, streamExtensions, wideTags } = limits.features;
   if (keyBytes === 0 && !largeValues) return "the key is empty, which older servers refuse";
   if (hasFieldTtls && !largeValues) return "a field has a TTL, which older servers cannot store";
   if (isOfModule && !wideTags) return "older servers cannot store its type";
@@ -101,17 +95,14 @@ export function limitViolation(
     return "the stream has used XNACK, XADD IDMP or XCFGSET, which older servers lack";
   }
   if (keyBytes > limits.keyBytesMax) {
-    const isEarly = !longKeys && limits.keyBytesMax === EARLY_KEY_BYTES_MAX;
-    const cause = isEarly ? "until all servers are upgraded" : "(keyBytesMax)";
-    return `the key has ${keyBytes} bytes, over the limit of ${limits.keyBytesMax} ${cause}`;
+    return `the key has ${keyBytes} bytes, over the limit of ${limits.keyBytesMax} (keyBytesMax)`;
   }
   if (nameBytes > limits.keyBytesMax) {
     return `a group or consumer has a name of ${nameBytes} bytes, over the limit of ${limits.keyBytesMax} (keyBytesMax)`;
   }
   const over = (max: number) =>
     `${isCollection ? "an element" : "the value"} has ${valueBytes} bytes, over the limit of ${max}`;
-  const inPieces = longKeys ? ELEMENT_BYTES_MAX : EARLY_ELEMENT_BYTES_MAX;
-  const fixedMax = !isCollection ? STRING_BYTES_MAX : largeValues ? inPieces : WHOLE_ELEMENT_BYTES_MAX;
+  const fixedMax = isCollection ? ELEMENT_BYTES_MAX : STRING_BYTES_MAX;
   if (valueBytes > fixedMax + (isCollection && largeValues ? NAME_BYTES : 0)) return over(fixedMax);
   if (!largeValues && valueBytes > limits.valueBytesMax) {
     return `${over(limits.valueBytesMax)} (valueBytesMax)`;

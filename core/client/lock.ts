@@ -16,7 +16,7 @@ import { Ticket } from "./lock/ticket.ts";
 import { TICKET_EXTRA_BYTES } from "../ring/tickets.ts";
 import { bytesFromText } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
-import { EARLY_KEY_BYTES_MAX } from "../platform/limits.ts";
+import { USUAL_KEY_BYTES_MAX } from "../platform/limits.ts";
 
 const DEFAULT_TTL_MS = 10_000;
 /** A waiter polls this often if the server has no room for another watch. */
@@ -84,7 +84,7 @@ class Waiter {
     this.#call = new Scope(context.closing, signal);
     this.#waiting = new Scope(this.#call.signal);
     // The servers may be of release 0.4. So the waiters for a lock with a longer name have no tickets.
-    this.#canQueue = bytesFromText(claim.name).length + TICKET_EXTRA_BYTES <= EARLY_KEY_BYTES_MAX;
+    this.#canQueue = bytesFromText(claim.name).length + TICKET_EXTRA_BYTES <= USUAL_KEY_BYTES_MAX;
   }
 
   /** Waits for the lock, and takes it. `local` has this client's waiters for the same lock, this one included. */

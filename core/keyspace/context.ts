@@ -12,7 +12,6 @@ import type { StampKeys } from "./stamps.ts";
 import type { Garbage, KeyUse, Row, RowHead } from "./rows.ts";
 import { isSteps, type Steps } from "./steps.ts";
 import type { Following } from "../../proto/gen/kv/v1/ring.ts";
-import type { Features } from "../ring/features.ts";
 
 /** The default limit on the reply bytes of a command, or of a batch, whose replies are not logged. */
 export const REPLY_BYTES_MAX = 32 << 20;
@@ -165,16 +164,14 @@ export interface Context {
   readonly limits: {
     readonly keyBytesMax: number;
     readonly valueBytesMax: number;
-    /** What all servers of the cluster understand. Without `longKeys`, `keyBytesMax` is lowered already. */
-    readonly features: Features;
     /**
      * The size of the rows into which an oversized page of a collection is cut. `thresholds.ts` derives other sizes
-     * from it. Undefined while the cluster has nodes too old to store a long string or page in several rows.
+     * from it.
      */
-    readonly pieceBytes?: number | undefined;
+    readonly pieceBytes: number;
     /**
      * The keys of the stamps: one row in each slot with a digest of all function libraries, which tells when they have
-     * changed. Undefined while some servers are too old to know stamps.
+     * changed. By default there are none.
      */
     readonly stampKeys?: StampKeys | undefined;
     /** The memory that indexing one document for a search may take. By default there is no limit. */
@@ -273,19 +270,6 @@ export function checkReplyBytes({ limits }: Pick<Context, "limits">, bytes: numb
   const { replyBytesMax = REPLY_BYTES_MAX } = limits;
   if (bytes <= replyBytesMax) return;
   throw new Refusal("too-large", `the reply exceeds the limit of ${replyBytesMax} bytes`);
-}
-
-/** Throws if the cluster has servers too old to store long values. `what` names the refused feature in the error. */
-export function checkUpgraded(limits: Context["limits"], what: string): void {
-  if (limits.pieceBytes === undefined) throw notUpgraded(what);
-}
-
-/** The refusal of something that the older servers of the cluster would misread. */
-export function notUpgraded(what: string): Refusal {
-  return new Refusal(
-    "invalid",
-    `${what} needs every server to run this version: finish the upgrade (see kv status)`,
-  );
 }
 
 /** An error that rolls the whole command back, with all of its MULTI or script, because of a limit or a right. */

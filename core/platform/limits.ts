@@ -45,8 +45,11 @@ export const COORDINATOR_BYTES_MAX = 1_000_000;
 export const LEVELS_MAX = 4;
 /** Bytes of the longest key that a cluster can be set to take. Records have 16 bits for the length. */
 export const KEY_BYTES_MAX = 60 << 10;
-/** Bytes of the longest key in release 0.4. Its nodes fail at a longer key, so none may reach them. */
-export const EARLY_KEY_BYTES_MAX = 4 << 10;
+/**
+ * Bytes of the longest usual key. It bounds the prefix of a grant and the ticket of a lock, and a log segment must have
+ * room for a record with such a key.
+ */
+export const USUAL_KEY_BYTES_MAX = 4 << 10;
 /** Bytes of the longest channel, and of the longest pattern of channels. */
 export const CHANNEL_NAME_BYTES_MAX = 4 << 10;
 /**

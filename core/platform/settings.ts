@@ -4,7 +4,6 @@
  */
 
 import {
-  EARLY_KEY_BYTES_MAX,
   KEY_BYTES_MAX,
   type KeyLayout,
   LEVELS_MAX,
@@ -14,6 +13,7 @@ import {
   PROMISE_MS_MIN,
   SHARDS_MAX,
   SINGLE_SLOT,
+  USUAL_KEY_BYTES_MAX,
   VALUE_BYTES_MAX,
 } from "./limits.ts";
 import { addresses, choice, integer, orNever, orOff, type Setting, text } from "./setting_kinds.ts";
@@ -454,10 +454,10 @@ export const RELATIONS: readonly Relation[] = [
   {
     larger: "segmentBytes",
     smaller: ["keyBytesMax", "valueBytesMax"],
-    // A record may overrun its segment, so a long key needs no larger one.
-    formula: `min(keyBytesMax, ${EARLY_KEY_BYTES_MAX}) + valueBytesMax + ${RECORD_OVERHEAD_BYTES}`,
+    // A record may overrun its segment, so a longer key needs no larger one.
+    formula: `min(keyBytesMax, ${USUAL_KEY_BYTES_MAX}) + valueBytesMax + ${RECORD_OVERHEAD_BYTES}`,
     least: (config) =>
-      Math.min(config.keyBytesMax, EARLY_KEY_BYTES_MAX) + config.valueBytesMax + RECORD_OVERHEAD_BYTES,
+      Math.min(config.keyBytesMax, USUAL_KEY_BYTES_MAX) + config.valueBytesMax + RECORD_OVERHEAD_BYTES,
     why: "because a usual record must fit into one log segment",
   },
   {

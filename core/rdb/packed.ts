@@ -53,7 +53,7 @@ function trailerBytes(length: number): number {
 }
 
 /**
- * Whether servers disagree on the trailer of a listpack's entry of this length. Older ones give it a digit more than it
+ * Whether Redis servers disagree on the trailer of a listpack's entry of this length. Older ones give it a digit more than it
  * needs, and Redis 8.8 and Valkey 9.1 do not. Each side crashes on the other's form, and nothing in a file tells which
  * one it has.
  */
@@ -63,7 +63,7 @@ function isAmbiguous(length: number): boolean {
 
 /**
  * Whether this string has one of the few lengths whose listpack entry Redis 8.8 and Valkey 9.1 encode differently from
- * older servers, so that no encoding suits both.
+ * older Redis servers, so that no encoding suits both.
  */
 export function isAmbiguousWord({ length }: string): boolean {
   return isAmbiguous(LONG_STRING_HEAD_BYTES + length);
@@ -73,7 +73,7 @@ export function isAmbiguousWord({ length }: string): boolean {
  * Encodes words as a listpack. Numbers are stored as integers, which Redis requires of a stream's counts, flags and
  * IDs.
  *
- * @param isForOlder whether an {@link isAmbiguous} length gets the form of older servers
+ * @param isForOlder whether an {@link isAmbiguous} length gets the form of older Redis servers
  */
 export function encodeListpack(words: readonly (string | number | bigint)[], isForOlder = true): string {
   let body = "";

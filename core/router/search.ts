@@ -101,7 +101,6 @@ export class Searches {
     const owners = this.#ownersOf(entry, timeout?.signal);
     const parts: IndexParts = {
       count: ring.slots.length,
-      canLoadLater: true,
       ask: (task) => owners.ask(task),
     };
     const { work } = owners;

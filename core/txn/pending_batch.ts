@@ -297,7 +297,7 @@ export class PendingBatch implements Waiting {
   /** Runs the next slice of a long unit. */
   #runSlice(nowMs: number): PollOutcome {
     if (this.#sliced?.isAbandoned) {
-      if (this.#sliced.hasScanned && mayBeLarge(this.parts, this.batch.units[0]!)) {
+      if (this.#sliced.hasScanned && mayBeLarge(this.batch.units[0]!)) {
         return this.#enlarge(nowMs);
       }
       this.#sliced.keepPins();
@@ -342,7 +342,7 @@ export class PendingBatch implements Waiting {
   #foundNoRoom(shortage: Shortage, nowMs: number): PollOutcome {
     const wait = this.#memoryWait ??= new MemoryWait(this.parts.memoryGuard);
     const mayFit = wait.begin(shortage, nowMs);
-    if (!mayFit && mayBeLarge(this.parts, this.batch.units[0]!)) return this.#enlarge(nowMs);
+    if (!mayFit && mayBeLarge(this.batch.units[0]!)) return this.#enlarge(nowMs);
     return this.#awaitMemory(wait, nowMs);
   }
 
@@ -366,7 +366,7 @@ export class PendingBatch implements Waiting {
     // A single slot reads any number of keys without locking them.
     const locksKeys = kind === "write" || parts.config.msn > 1;
     const looksLarge = unit.isLarge === true || (locksKeys && this.#declaresMany());
-    return looksLarge && mayBeLarge(parts, unit);
+    return looksLarge && mayBeLarge(unit);
   }
 
   #declaresMany(): boolean {

@@ -9,8 +9,7 @@ import type { Caller, Cancel, Services, World } from "../platform/ports.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { ReadLeases } from "../replication/read_lease.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
-import { featuresOf } from "../ring/features.ts";
-import { type NodeRef, upgradeFirst } from "../ring/ring.ts";
+import type { NodeRef } from "../ring/ring.ts";
 import { asKvError } from "../rpc/errors.ts";
 import { databases } from "../rpc/messages.ts";
 import { StillLoading } from "../storage/cold_rows.ts";
@@ -140,7 +139,6 @@ export class Transactions {
     const { ownership } = this.parts;
     try {
       const owner = ownership.ownerAt(batch.slot);
-      if (!featuresOf(ownership.ring!).transactions) throw upgradeFirst();
       const slot = this.of(owner);
       if (slot !== undefined) return slot.run(batch, waiter);
       if (!owner.defer(() => this.#runOnce(batch, waiter))) throw owner.readRefusal();
@@ -182,9 +180,7 @@ export class Transactions {
 
   #inUse(slot: number): SlotTransactions | undefined {
     const found = this.#slots[slot];
-    return found?.owner.state === "serving" && featuresOf(this.parts.ownership.ring!).transactions
-      ? found
-      : undefined;
+    return found?.owner.state === "serving" ? found : undefined;
   }
 
   /**

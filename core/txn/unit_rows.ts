@@ -21,7 +21,7 @@ import {
 import { expireWholeHash, timerEffect } from "../keyspace/tree/timers.ts";
 import { hasDeadlines } from "../keyspace/tree/deadlines.ts";
 import { FIRST_USE } from "../storage/entries/key_uses.ts";
-import { checkLimits, isTooNew, isValid } from "./execution/key_checks.ts";
+import { checkLimits, isValid } from "./execution/key_checks.ts";
 import { TextMap } from "../platform/text_map.ts";
 
 /** A key's row, with its expiry time by the clock of its slot. */
@@ -119,10 +119,6 @@ export abstract class UnitRows implements Rows {
 
   write(space: number, key: string, row: Row<Value> | undefined): void {
     if (row === undefined && !isValid(key)) return;
-    // Even the deletion of an absent key would put its name into the log.
-    if (
-      row === undefined && isTooNew(this.rules.limits, key) && this.find(space, key, "head").row === undefined
-    ) return;
     if (row !== undefined && !this.isExpiring) checkLimits(this.rules.limits, space, key, row);
     const slot = this.slotToWrite(space, key);
     if (row !== undefined && row.expiresAtMs !== 0) {

@@ -12,7 +12,6 @@ import { type Exchange, QUERIES, SETUP, SLOTS } from "./search_data.ts";
 const [checkout, file] = Deno.args as [string, string];
 const { world } = await import(resolve(checkout, "tests/unit/router/world.ts"));
 const { Searches } = await import(resolve(checkout, "core/router/search.ts"));
-const { SliceQueue } = await import(resolve(checkout, "core/overload/polling.ts"));
 
 const { client, run, connect, ports } = await world({ msn: SLOTS });
 await run(connect().send("", { calls: SETUP, multi: true }));
@@ -25,7 +24,7 @@ const databases = {
     return pieces;
   },
 };
-const searches = new Searches({ databases, ring: () => client.ring() }, new SliceQueue(ports));
+const searches = new Searches({ databases, ring: () => client.ring() }, ports, { timeoutMs: 20_000 });
 const lines: string[] = [];
 for (const [kind, ...args] of QUERIES) {
   rounds = [];

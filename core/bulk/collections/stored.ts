@@ -34,7 +34,6 @@ import {
   SLICE_BYTES,
   stringParts,
 } from "../../keyspace/transit/slices.ts";
-import { ALL_FEATURES } from "../../ring/features.ts";
 
 /** The most bytes of pages that one command may read. One that needs more is retried with fewer items. */
 const READ_BYTES_MAX = 1 << 20;
@@ -179,7 +178,7 @@ function sessionOverRow(row: () => Row, page: Stored["page"], nowMs: number): Se
     limits: {
       keyBytesMax: KEY_BYTES_MAX,
       valueBytesMax: VALUE_BYTES_MAX,
-      features: ALL_FEATURES,
+      pieceBytes: Infinity,
       replyBytesMax: Infinity,
     },
     ...{

@@ -22,7 +22,7 @@ export function* batched(start: Args, items: Iterable<Item>): Generator<Args> {
 }
 
 export function opened({ root, page }: Stored): Collection {
-  return new Collection({ read: page, spend: () => {}, random: () => 0 }, root);
+  return new Collection({ read: page, spend: () => {}, random: () => 0, pieceBytes: Infinity }, root);
 }
 
 /**

@@ -115,7 +115,7 @@ async function scan(context: CommandContext, args: Args): Promise<Encoded> {
   const filter: Filter = { db: context.db, type };
   if (pattern !== undefined) filter.pattern = bytesFromBinary(pattern);
   const ring = await ringOf(context);
-  const cursors = new KeyCursors(ring.slots.length, false);
+  const cursors = new KeyCursors(ring.slots.length);
   const place = cursors.placeOf(start);
   const slots = slotsOf(context, ring).filter((slot) => slot >= place.slot);
   const cursor = { slots, position: slots[0] === place.slot ? place.position : 0 };

@@ -92,7 +92,12 @@ export function auditTimers(keys: Iterable<readonly [RowName, Row]>, timers: Ite
 }
 
 function collectionOf(value: Uint8Array, pages: SlotRows["pages"]): Collection {
-  return new Collection({ read: (name) => pages.get(name), spend: () => {}, random: () => 0 }, value);
+  return new Collection({
+    read: (name) => pages.get(name),
+    spend: () => {},
+    random: () => 0,
+    pieceBytes: Infinity,
+  }, value);
 }
 
 function checkDeadlines(value: Uint8Array, pages: SlotRows["pages"]): void {

@@ -47,8 +47,7 @@ export function numberCalls(trace: ScriptTrace): void {
  * Returns the name, such as `client|list`, of the command at `index` in the list of those that a script has called. It
  * is undefined if only a later release knows that command.
  */
-export function calledTitle({ commands, commandNumbers }: ScriptTrace, index: number): string | undefined {
-  if (commandNumbers.length === 0) return commands[index];
+export function calledTitle({ commandNumbers }: ScriptTrace, index: number): string | undefined {
   if (titles.size === 0) fillTables();
   return titles.get(commandNumbers[index]!);
 }

@@ -1,6 +1,6 @@
 /**
  * The cursors that clients see. Scans go by 32-bit positions, but much client code keeps a cursor in a signed 32-bit
- * integer, which is enough for Redis. Servers without `shortCursors` know only the *long* form, the plain position.
+ * integer, which is enough for Redis.
  */
 
 import { reversedBits } from "../../platform/bits.ts";
@@ -23,35 +23,27 @@ export interface ScanPlace {
 export class KeyCursors {
   readonly #slotValues: number;
 
-  constructor(private readonly slots: number, private readonly isLong: boolean) {
+  constructor(private readonly slots: number) {
     this.#slotValues = 2 ** Math.ceil(Math.log2(slots));
   }
 
   placeOf(cursor: number): ScanPlace {
-    if (this.isLong) return { slot: Math.floor(cursor / POSITIONS), position: cursor % POSITIONS };
     const cell = Math.floor(cursor / this.#slotValues);
     return { slot: cell < POSITIONS ? cursor % this.#slotValues : this.slots, position: reversedBits(cell) };
   }
 
   cursorOf({ slot, position }: ScanPlace): number {
     if (slot >= this.slots) return 0;
-    return this.isLong ? slot * POSITIONS + position : reversedBits(position) * this.#slotValues + slot;
+    return reversedBits(position) * this.#slotValues + slot;
   }
 }
 
-/**
- * Returns the cursor that continues an HSCAN, SSCAN or ZSCAN at this hash code of members. `isLong` asks for the 32-bit
- * form that older servers need.
- */
-export function memberCursorOf(hash: number, isLong: boolean): number {
-  return isLong ? hash : hash / SCAN_STEP;
+/** Returns the cursor that continues an HSCAN, SSCAN or ZSCAN at this hash code of members: its upper 24 bits. */
+export function memberCursorOf(hash: number): number {
+  return hash / SCAN_STEP;
 }
 
-/**
- * Converts a cursor of HSCAN, SSCAN or ZSCAN to the hash code of members at which the scan continues. A cursor has that
- * code's upper 24 bits or, with `isLong`, all 32. A cursor above 24 bits dates from before an upgrade, and counts as
- * long.
- */
-export function hashAt(cursor: number, isLong: boolean): number {
-  return isLong || cursor >= POSITIONS / SCAN_STEP ? cursor : cursor * SCAN_STEP;
+/** The inverse of {@link memberCursorOf}. */
+export function hashAt(cursor: number): number {
+  return cursor * SCAN_STEP;
 }

@@ -79,7 +79,7 @@ function scan(session: Session, args: Args): Reply {
   const { count, pattern = "*", type } = parseScanOptions(args.slice(2), true);
   const databases = session.rows.databases();
   const pages: string[][] = [];
-  const cursors = new KeyCursors(databases.slots, !session.limits.features.shortCursors);
+  const cursors = new KeyCursors(databases.slots);
   let { slot, position } = cursors.placeOf(start);
   const shown = shownSlots(session, databases);
   const end = shown.first + shown.count;

@@ -17,10 +17,7 @@ import type { Footprint, UnitTracking } from "../../../proto/gen/kv/v1/redis.ts"
  * heap.
  */
 export const TRACKED_BYTES_MAX = 1 << 30;
-/**
- * The memory that the keys tracked for client-side caching may take under a memory budget of 1.5 GiB. It is also the
- * most that nodes of release 0.4 allow for.
- */
+/** The memory that the keys tracked for client-side caching may take under a memory budget of 1.5 GiB. */
 const MODEST_TRACKED_BYTES = 64 << 20;
 /**
  * The part of a process's memory budget that is set aside before keys tracked for client-side caching get their share,

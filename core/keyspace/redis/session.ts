@@ -228,7 +228,7 @@ export function runUnit(
     return { ...completionOf(session, []), aborted: true };
   }
   if (calls.length === 0) return completionOf(session, []);
-  if (unit.isBundle && unit.joinsReplies) return completionOf(session, runBundle(session, calls));
+  if (unit.isBundle) return completionOf(session, runBundle(session, calls));
   const first = begin(session, calls[0]!);
   const isOnly = calls.length === 1 && !isSteps(first) && !(first instanceof Blocked) &&
     !(first instanceof RangeReply);

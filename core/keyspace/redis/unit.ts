@@ -19,7 +19,7 @@ export const UPLOAD_BYTES_MAX = (1 << 30) + (64 << 20);
 /** The largest request that a node decodes on its event loop. A larger one goes to a worker. */
 const ORDINARY_BYTES_MAX = 32 << 20;
 export const ORDINARY_WORDS_MAX = 50_000;
-/** The most units in a batch. A node of 0.3 refuses more than 256, and then gets them one by one. */
+/** The most units in a batch. */
 export const UNITS_MAX = 1000;
 
 /** The most commands in a bundle. */
@@ -58,7 +58,6 @@ export function newUnit(calls: readonly Args[], db = 0, protocol: Protocol = 2):
     awaited: undefined,
     tracking: undefined,
     isNoTouch: undefined,
-    isFlush: undefined,
     isLong: undefined,
     replay: undefined,
     relayed: undefined,
@@ -89,12 +88,12 @@ export function wordsOf({ calls, watched }: RedisUnit): number {
 }
 
 /**
- * Encodes a unit's result. A lone `+OK`, or a bundle of nothing but `+OK`, becomes zero bytes, so a batch of SETs need
+ * Encodes a unit's result. A single `+OK`, or a bundle of nothing but `+OK`, becomes zero bytes, so a batch of SETs need
  * not log its replies.
  */
 export function encodeCompletion(completion: Completion, unit: RedisUnit): Uint8Array {
   const { replies, hits, misses, script, footprint } = completion;
-  const isOk = unit.multi ? unit.joinsReplies === true && replies.length === 0 : replies[0] === OK_BYTES;
+  const isOk = unit.multi ? unit.isBundle === true && replies.length === 0 : replies[0] === OK_BYTES;
   if (isOk && (hits ?? misses ?? script ?? footprint) === undefined) return NO_BYTES;
   const hasLongReplies = replies.length > 1 && replies.some(({ length }) => length > LONG_REPLY_BYTES);
   return hasLongReplies ? encodeExactly(completion) : Completion.encode(completion).finish();

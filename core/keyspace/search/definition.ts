@@ -304,11 +304,11 @@ export function createWords(definition: Definition): string[] {
   const { name, on, prefixes, score, stopWords, fields } = definition;
   const head = [name, "ON", on, "PREFIX", ...counted(prefixes), "SCORE", String(score)];
   const stops = stopWords === undefined ? [] : ["STOPWORDS", ...counted(stopWords)];
-  return [...head, ...stops, ...newerOptionWords(definition), "SCHEMA", ...fields.flatMap(fieldWords)];
+  return [...head, ...stops, ...optionWords(definition), "SCHEMA", ...fields.flatMap(fieldWords)];
 }
 
-/** The words for those options of a definition that release 0.7 cannot read. An option at its default has none. */
-export function newerOptionWords(definition: Definition): string[] {
+/** The words for the options that follow the stop words of a definition. An option at its default has none. */
+function optionWords(definition: Definition): string[] {
   const { filter, language, languageField, options, hints, temporarySeconds } = definition;
   const words: string[] = [...options, ...hints];
   if (filter !== undefined) words.push("FILTER", filter);

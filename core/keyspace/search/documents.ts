@@ -8,7 +8,6 @@ import { visitMatches } from "../json/select.ts";
 import { isReference, type Json, JsonError, kindOf } from "../json/text.ts";
 import type { Steps } from "../steps.ts";
 import { refuse, shown, unsupported } from "./words.ts";
-import { ALL_FEATURES } from "../../ring/features.ts";
 
 /** The fields of a hash. */
 export interface HashDocument {
@@ -33,7 +32,7 @@ const MATCH_FUEL = 0.25;
 export const READING_LIMITS = {
   keyBytesMax: 0,
   valueBytesMax: 0,
-  features: ALL_FEATURES,
+  pieceBytes: Infinity,
   replyBytesMax: TEXT_BYTES_MAX,
 };
 const parsedPaths = new Map<string, readonly Step[]>();

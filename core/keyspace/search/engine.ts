@@ -16,7 +16,6 @@ export {
   definingCalls,
   type Definition,
   type Field,
-  newerOptionWords,
   parseAlter,
   parseCreate,
   parseStored,

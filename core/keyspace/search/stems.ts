@@ -37,25 +37,18 @@ function snowballOf(language: Language): Stemmer {
   }
 }
 
-/** Returns the stem of a word in lower case. A Chinese word is its own stem. */
-export function stemOf(word: string, language: Language): string {
-  return stemBy(OWN_STEMMERS[language], word, language);
-}
-
-/** Whether release 0.8 finds other stems in this language. */
-export function hasChangedStems(language: Language): boolean {
+/**
+ * Whether a node reports matches in this language by the document's words instead of their stems. A front end of 0.9
+ * would take Dutch stems for those of Snowball 3.
+ */
+export function travelsAsWords(language: Language): boolean {
   return language === "dutch";
 }
 
-/** Returns the stem that release 0.8 finds. Stems that travel between servers are of this kind. */
-export function sharedStemOf(word: string, language: Language): string {
-  return hasChangedStems(language) ? stemBy(undefined, word, language) : stemOf(word, language);
-}
-
-/** Stems a word by `own`, or else by Snowball 3. */
-function stemBy(own: Stemmer | undefined, word: string, language: Language): string {
+/** Returns the stem of a word in lower case. A Chinese word is its own stem. */
+export function stemOf(word: string, language: Language): string {
   if (word.length > STEMMED_BYTES_MAX || language === "chinese") return word;
-  const stemmer = own ?? snowballOf(language);
+  const stemmer = OWN_STEMMERS[language] ?? snowballOf(language);
   const stem = throughUnicode(word, (text) => stemmer.stem(text));
   // Some of Snowball's stemmers leave nothing of a word that is only an ending. All such words would match each other.
   return stem === "" && language !== "english" ? word : stem;

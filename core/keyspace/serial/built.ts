@@ -45,7 +45,7 @@ export function isBuildable({ type, items }: Part): boolean {
 
 /** Returns the row of a string, or undefined if it is so long that it must be paged. */
 export function buildString(value: Uint8Array, limits: BuildLimits): BuiltValue | undefined {
-  const { pieceBytes = Infinity, valueBytesMax } = limits;
+  const { pieceBytes, valueBytesMax } = limits;
   if (value.length > Math.min(valueBytesMax, flatBytesMax(pieceBytes))) return undefined;
   return { type: RowType.String, value, pages: NO_PAGES };
 }

@@ -78,7 +78,7 @@ const APPENDED_ITEMS_MAX = 4000;
 const PART_BYTES_MAX = 256 << 10;
 /** The overhead that is counted for each word of a request. It also bounds the number of words in a part. */
 const WORD_BYTES = 16;
-/** The most words in one item that a line of a file spells out, and that older servers take in one request. */
+/** The most words in one item that a line of a file spells out. */
 export const ITEM_WORDS_MAX = 90_000;
 
 export function isCollectionType(name: unknown): name is CollectionType {

@@ -36,7 +36,9 @@ export class PagedString {
    * DamagedCollection}.
    */
   static stored(root: Uint8Array, read: PageReader): PagedString {
-    return new PagedString(new Collection({ read, spend: () => {}, random: () => 0 }, root));
+    return new PagedString(
+      new Collection({ read, spend: () => {}, random: () => 0, pieceBytes: Infinity }, root),
+    );
   }
 
   get length(): number {

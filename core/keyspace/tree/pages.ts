@@ -29,7 +29,8 @@ export const WRITTEN_PER_STEP = 256;
 export interface PageSource {
   /** Reads a page by its name, as `Rows.readPage` does. */
   read(name: string, upcoming?: () => Iterable<string>, isSkimmed?: boolean): Value | undefined;
-  readonly pieceBytes?: number | undefined;
+  /** It may be `Infinity` if the collection is never saved. */
+  readonly pieceBytes: number;
   spend(fuel: number): void;
   expect?(fuel: number, rows: number): void;
   random(): number;
@@ -155,14 +156,14 @@ export class Pages {
   isLong(page: AnyPage): boolean {
     const mayBeStub = page.height > 0 || page.length === 1;
     if (!mayBeStub) return false;
-    return page.isOutline || page.byteLength > wholePageBytesMax(this.source.pieceBytes ?? Infinity);
+    return page.isOutline || page.byteLength > wholePageBytesMax(this.source.pieceBytes);
   }
 
   /** Returns the value for a page's row. For a long page that is a stub, and the pieces go to `write`. */
   rowOf(page: AnyPage, write: PageWriter): Value {
     assert(!page.isOutline, "a page is written whole");
     const { source } = this;
-    if (this.isLong(page)) return writePieces(page.encoded(), newId(source), source.pieceBytes!, write);
+    if (this.isLong(page)) return writePieces(page.encoded(), newId(source), source.pieceBytes, write);
     return page instanceof PageDraft && page.byteLength <= PAGE_BYTES ? page : page.bytes;
   }
 

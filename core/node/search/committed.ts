@@ -62,7 +62,7 @@ export class CommittedRows {
   /** Opens the hash or JSON value in a key's row. `read` returns its pages. */
   document({ type, value }: Row, read: (page: string) => Uint8Array | undefined): Document {
     const { spend, spent } = this.meter;
-    const collection = new Collection({ read, spend, random: unused }, value);
+    const collection = new Collection({ read, spend, random: unused, pieceBytes: Infinity }, value);
     if (type === RowType.Hash) return hashDocument(new Members(collection));
     return new JsonDocument(
       { spend, spent, retryAfter: unused, limits: READING_LIMITS },

@@ -10,7 +10,7 @@ import type { Entry } from "../../storage/entries/entries.ts";
 import { type PackedKey, packedKey } from "../../storage/packed_key.ts";
 import type { Grantor } from "../delegation/grantor.ts";
 import { readingOf } from "../delegation/grantor_clock.ts";
-import { checkRight, isTooNew, isValid } from "../execution/key_checks.ts";
+import { checkRight, isValid } from "../execution/key_checks.ts";
 import { Overlay } from "../execution/overlay.ts";
 import { RunDatabases } from "../execution/run_databases.ts";
 import { type ClockReadings, isCurrent } from "../execution/peeker.ts";
@@ -184,7 +184,6 @@ export class DirectRows extends UnitRows {
     const packed = packedKey(key);
     const slot = slotOfHashed(parts.config, key, packed.hash);
     checkRight(reader, space, key, false);
-    if (isTooNew(reader.limits, key)) giveUp();
     this.#isFollowed = false;
     if (slot === home?.parts.owner.slot) {
       if (!isSettled(home, space, key)) giveUp();

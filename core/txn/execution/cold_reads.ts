@@ -2,7 +2,6 @@
 
 import { RowType, Space } from "../../keyspace/rows.ts";
 import type { Load } from "../../storage/cold_rows.ts";
-import { allowsLongValues } from "./overflow.ts";
 import type { Wanted } from "./fetches.ts";
 import { isLeftUnread, type SlotParts } from "../slot.ts";
 
@@ -50,8 +49,7 @@ export class ColdReads {
     const row = cold.find(slot, space, key);
     if (row < 0 || !this.#needsDisk(wanted)) return undefined;
     if (this.#trials >= COLD_TRIALS_MAX) {
-      // While units cannot be large, the work would get this one refused.
-      if (allowsLongValues(this.parts)) this.run.spend(BLOCKING_FUEL);
+      this.run.spend(BLOCKING_FUEL);
       return undefined;
     }
     this.misses++;

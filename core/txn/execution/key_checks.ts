@@ -1,13 +1,13 @@
 /** The rights and limits that every run checks, large or not. Each check throws a `Refusal`. */
 
 import { channelRefusal, permissionsOf } from "../../acl/rights.ts";
-import { checkUpgraded, type Context, notUpgraded, Refusal } from "../../keyspace/context.ts";
+import { type Context, Refusal } from "../../keyspace/context.ts";
 import type { Value } from "../../keyspace/drafts.ts";
 import { FLUSH_KEY } from "../../keyspace/flush_record.ts";
 import { CATALOG_WRITERS, INDEXES_KEY } from "../../keyspace/redis/search/row.ts";
-import { isKeySpace, isModuleType, type Row, RowType, Space } from "../../keyspace/rows.ts";
+import { isKeySpace, type Row, RowType, Space } from "../../keyspace/rows.ts";
 import { bytesFromBinary } from "../../platform/bytes.ts";
-import { CHANNEL_NAME_BYTES_MAX, EARLY_KEY_BYTES_MAX, KEY_BYTES_MAX } from "../../platform/limits.ts";
+import { CHANNEL_NAME_BYTES_MAX, KEY_BYTES_MAX } from "../../platform/limits.ts";
 import type { Caller } from "../../platform/ports.ts";
 import { isHighDatabase } from "../../platform/spaces.ts";
 import { databasesOf, lacksDatabaseText } from "../../ring/databases.ts";
@@ -24,22 +24,6 @@ const NO_BOUND = new Uint8Array(0);
 /** Whether the key is short enough to exist. */
 export function isValid(key: string): boolean {
   return key.length <= KEY_BYTES_MAX;
-}
-
-/**
- * Whether the key is too long for the cluster's older nodes, so that its name must stay out of records and messages.
- */
-export function isTooNew({ features }: Context["limits"], key: string): boolean {
-  return !features.longKeys && key.length > EARLY_KEY_BYTES_MAX;
-}
-
-/**
- * Returns the refusal for a key that would have to be named in a request for a grant, but is too long for nodes of
- * older releases. The key cannot count as absent: this node's ring may be out of date, and another node may have
- * written it.
- */
-export function tooNew(): Refusal {
-  return notUpgraded(`a key of over ${EARLY_KEY_BYTES_MAX} bytes`);
 }
 
 /** Whether the caller may read the key. It serves commands that leave forbidden keys out, instead of refusing. */
@@ -88,7 +72,7 @@ function mayWriteSystem(caller: Caller, key: string): boolean {
   return key === INDEXES_KEY ? permissions.mayRunAny(CATALOG_WRITERS) : permissions.mayChangeFunctions;
 }
 
-/** Throws a `Refusal` if a row that a command writes exceeds a limit, or needs a feature that some servers lack. */
+/** Throws a `Refusal` if a row that a command writes exceeds a limit. */
 export function checkLimits(
   limits: Context["limits"],
   space: number,
@@ -96,17 +80,11 @@ export function checkLimits(
   { type, value }: Row<Value>,
 ): void {
   const { keyBytesMax, valueBytesMax } = limits;
-  if (key === "") checkUpgraded(limits, "the empty key");
-  if (!limits.features.wideTags && isModuleType(type)) throw notUpgraded("this data type");
   if (isHighDatabase(space) && space >= databasesOf(limits)) {
     throw new Refusal("invalid", lacksDatabaseText(databasesOf(limits), space));
   }
   if (key.length > keyBytesMax) {
-    const advice = isTooNew(limits, key) ? " until all servers are upgraded" : "";
-    throw new Refusal(
-      "too-large",
-      `the key has ${key.length} bytes, over the limit of ${keyBytesMax}${advice}`,
-    );
+    throw new Refusal("too-large", `the key has ${key.length} bytes, over the limit of ${keyBytesMax}`);
   }
   if (type === RowType.String && space !== Space.System && value.byteLength > valueBytesMax) {
     throw new Refusal(

@@ -15,7 +15,6 @@ import { decodeUint, NUMBER_BYTES } from "../../keyspace/tree/page.ts";
 import { assert } from "../../platform/assert.ts";
 import type { Overlay } from "./overlay.ts";
 import { bytesOf, type SlotParts } from "../slot.ts";
-import { ASSUME_OLDEST, featuresOf } from "../../ring/features.ts";
 
 /**
  * The most bytes in a run's overflow records, the extra log records for long values that do not fit into its own. It
@@ -39,19 +38,10 @@ const REPLY_PARTS_MAX = 1024;
 const READ_AT_ONCE_BYTES = 4 << 20;
 
 /**
- * Whether the ring level lets a value or a reply be spread over several rows and log records. Nodes of older releases
- * cannot read those.
- */
-export function allowsLongValues({ ownership }: SlotParts): boolean {
-  return featuresOf(ownership.ring ?? ASSUME_OLDEST).largeValues;
-}
-
-/**
  * Returns how many bytes of the overlay and of the logged replies can go into overflow records, and so need no room in
  * the run's record.
  */
 export function overflowBytes(parts: SlotParts, overlay: Overlay, replyBytes: number): number {
-  if (!allowsLongValues(parts)) return 0;
   const pages = overlay.split(parts.owner.slot).own.filter((effect) => overlay.isUnlinked(effect));
   const bytes = pages.reduce((sum, page) => sum + bytesOf(page), replyBytes);
   return bytes <= OVERFLOW_BYTES_MAX ? bytes : 0;
@@ -75,7 +65,7 @@ export function writeOverflow(
 ): Effect[] {
   const { owner: { appender }, config: { pieceBytes } } = parts;
   const bytes = overlay.bytes + otherBytes + (reply === undefined ? 0 : bytesOf(reply));
-  if (bytes <= 2 * RECORD_PIECES * pieceBytes || !allowsLongValues(parts)) {
+  if (bytes <= 2 * RECORD_PIECES * pieceBytes) {
     if (reply !== undefined) own.push(reply, ...staleParts(parts, reply.key, 0));
     return own;
   }

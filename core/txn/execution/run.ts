@@ -265,7 +265,7 @@ export class Run implements RunHooks {
   /** Ends the current unit now if it is going to be large or long. This implements `Context.expect`. */
   #expect(fuel: number, rows = 0): void {
     const isTooMuch = rows > RECORD_ROWS_MAX || this.#fuel.wouldExceed(fuel);
-    if (isTooMuch && mayBeLarge(this.parts, this.#unit!)) throw TOO_MANY;
+    if (isTooMuch && mayBeLarge(this.#unit!)) throw TOO_MANY;
     // A MULTI goes on after this command, and loses nothing if it is taken for long in vain. A pipeline would be cut.
     const unit = this.#unit!;
     if (unit.isLong === false) this.#fuel.expect(unit.isPlainMulti?.() ? 2 * fuel : fuel);
@@ -302,7 +302,7 @@ export class Run implements RunHooks {
     this.#index = index;
     this.#draws = 0;
     this.#isPlainMulti = undefined;
-    this.#fuel.beginUnit(mayBeLarge(this.parts, unit));
+    this.#fuel.beginUnit(mayBeLarge(unit));
     this.#placement.beginUnit();
     this.memory.beginUnit(unit);
     this.#planCheck();
@@ -334,7 +334,7 @@ export class Run implements RunHooks {
     this.#unit!.stopwatch?.stop();
     const { rows } = this;
     const overflow = this.#overflow(outcome instanceof Uint8Array ? outcome.length : 0);
-    if (this.#isOverLimit(outcome, overflow) && mayBeLarge(this.parts, this.#unit!)) {
+    if (this.#isOverLimit(outcome, overflow) && mayBeLarge(this.#unit!)) {
       const hasFinished = this.mode === "sliced" && outcome instanceof Uint8Array && rows.misses.length === 0;
       if (hasFinished) this.largeReply = outcome;
       else this.#rollBack();
@@ -454,7 +454,7 @@ export class Run implements RunHooks {
       if (step.done) return step.value;
       if (this.rows.hasMetPin && this.#stopsAtPin()) throw MISSED;
       if (!this.#fuel.endStep()) continue;
-      if (this.misses.touchesTooMuch && mayBeLarge(this.parts, this.#unit!)) throw TOO_MANY;
+      if (this.misses.touchesTooMuch && mayBeLarge(this.#unit!)) throw TOO_MANY;
       this.#unit!.stopwatch?.stop();
       yield;
       this.#unit!.stopwatch?.resume();

@@ -8,7 +8,6 @@ import { ALL_HIGH_DATABASES, type RowName, rowName } from "../../keyspace/rows.t
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { SINGLE_SLOT } from "../../platform/limits.ts";
 import { ALL_LOW_DATABASES, isDatabase, isHighDatabase } from "../../platform/spaces.ts";
-import { supports } from "../../ring/features.ts";
 import { rangeOf } from "../../ring/keys.ts";
 import type { Grantor } from "../delegation/grantor.ts";
 import { isScanned, mayRead, refusalOfAll } from "./key_checks.ts";
@@ -133,9 +132,9 @@ export class RunDatabases implements IndexedDatabases {
    * collection whose row is corrupt.
    */
   clear(db: number, remove: (key: string) => void): void {
-    const { engine, config, ownership, owner: { slot } } = this.parts;
+    const { engine, config, owner: { slot } } = this.parts;
     const needsFloor = isLargeFlush(config, this.count(db)) || engine.slot(slot).corruptRows.size > 0;
-    if (needsFloor && supports(ownership.ring!, "floors")) throw needsLocks();
+    if (needsFloor) throw needsLocks();
     for (const key of this.keys(db, "")) remove(key);
   }
 
@@ -216,14 +215,7 @@ function endOf(prefix: string): string {
   return readBinary(rangeOf(bytesFromBinary(prefix)).until);
 }
 
-/**
- * Returns the refusal that makes a unit large, so that it can lock a database. A client sees it only while the cluster
- * does not allow large units yet.
- */
+/** Returns the refusal that makes a unit large, so that it can lock a database. */
 function needsLocks(): Refusal {
-  const way = "finish the upgrade (see kv status)";
-  return new Refusal(
-    "too-large",
-    `this command on a whole database needs every server to run this version: ${way}`,
-  );
+  return new Refusal("too-large", "this command on a whole database can only run as a large command");
 }

@@ -49,7 +49,6 @@ export function limitsOf(parts: LimitParts): Context["limits"] & { readonly repl
   return {
     keyBytesMax: limits.keyBytesMax,
     valueBytesMax: limits.valueBytesMax,
-    features: limits.features,
     pieceBytes: limits.pieceBytes,
     stampKeys: limits.stampKeys,
     documentBytesMax: limits.documentBytesMax,

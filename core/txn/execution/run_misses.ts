@@ -113,7 +113,7 @@ export class RunMisses {
     const trials = this.all.length > 0 || isOnlyCold ? 0 : parts.reruns.count(age, rows.claims);
     this.keepsTime ||= trials >= TRIALS.keepsTime;
     const isLarge = isOverLimit || trials >= TRIALS.large || this.#isTooMany(names.size);
-    if (isLarge && mayBeLarge(parts, unit)) return "large";
+    if (isLarge && mayBeLarge(unit)) return "large";
     if (isOverLimit) {
       const limit = `${RECORD_ROWS_MAX} keys, or ${NAME_BYTES_MAX} bytes of key names in one slot`;
       return refused("too-large", `the command touches more than ${limit}`);

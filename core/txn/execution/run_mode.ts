@@ -1,8 +1,6 @@
 /** The ways in which a unit can run. core/txn/README.md has them in one table. */
 
-import { allowsLongValues } from "./overflow.ts";
 import type { Batch, RunnableUnit } from "../batch.ts";
-import type { SlotParts } from "../slot.ts";
 
 /**
  * How a run executes its units.
@@ -21,6 +19,6 @@ export function isLong({ units }: Pick<Batch, "units">): boolean {
  * Whether the unit can be passed to a worker as a large unit, if it proves too much for a run on the event loop.
  * Otherwise it is refused in that case.
  */
-export function mayBeLarge(parts: SlotParts, unit: RunnableUnit): boolean {
-  return unit.encoded !== undefined && allowsLongValues(parts);
+export function mayBeLarge(unit: RunnableUnit): boolean {
+  return unit.encoded !== undefined;
 }

@@ -2,13 +2,12 @@
 
 import { keyOfName, type RowName, spaceOfName } from "../../keyspace/rows.ts";
 import { bytesFromBinary } from "../../platform/bytes.ts";
-import { EARLY_KEY_BYTES_MAX } from "../../platform/limits.ts";
 import { TextMap, TextSet } from "../../platform/text_map.ts";
 import type { KeyAccess } from "../access.ts";
 import type { Batch } from "../batch.ts";
 import type { Cell, Peek } from "../execution/cell.ts";
 import type { ForeignRows } from "../delegation/foreign_rows.ts";
-import { mayRead } from "../execution/key_checks.ts";
+import { isValid, mayRead } from "../execution/key_checks.ts";
 import { slotOfName } from "../delegation/names.ts";
 import { isWhole, type SlotParts } from "../slot.ts";
 import { FetchedKeys } from "./fetched_keys.ts";
@@ -16,7 +15,6 @@ import { FetchedPeek, LocalPeek, ReplicaPeek } from "./peek.ts";
 import { type ClockReadings, isCurrent, type Peeker, SHORT_KEYS_MAX } from "../execution/peeker.ts";
 import { PATIENCE_MS } from "./readers.ts";
 import type { Mark, PeekedKey } from "../../../proto/gen/kv/v1/txn.ts";
-import { ASSUME_OLDEST, featuresOf } from "../../ring/features.ts";
 
 /** After this many failed validations a batch borrows all its keys instead of peeking, so that it cannot starve. */
 const ATTEMPTS = { short: 4, long: 2 };
@@ -118,16 +116,13 @@ export class BatchPeeker implements Peeker {
     return this.#preloading === 0;
   }
 
-  /**
-   * Whether the key's row should be requested before the batch's first run. A key longer than `EARLY_KEY_BYTES_MAX` is
-   * not, since only the run checks whether nodes of older releases can take it.
-   */
+  /** Whether the key's row should be requested before the batch's first run. */
   #mayPreload(key: RowName, slot: number): boolean {
     const wouldBeFetched = !this.#hasReplica(slot) && !this.#borrowed?.has(key) &&
       this.#mayValidate(key, slot);
     if (!wouldBeFetched) return false;
     const bareKey = keyOfName(key);
-    const mayAsk = bareKey.length <= EARLY_KEY_BYTES_MAX && mayRead(this.batch.caller, bareKey);
+    const mayAsk = isValid(bareKey) && mayRead(this.batch.caller, bareKey);
     return mayAsk && this.parts.readers.fetchedBytes <= FETCHED_BYTES_MAX;
   }
 
@@ -302,11 +297,11 @@ export class BatchPeeker implements Peeker {
   }
 
   #mayValidate(key: RowName, slot: number): boolean {
-    const { ownership: { owners, ring }, readers, owner } = this.parts;
+    const { ownership: { owners }, readers, owner } = this.parts;
     const local = owners.get(slot);
     if (readers.isContended(key)) return false;
     if (local !== undefined) return local.state === "serving";
-    return featuresOf(ring ?? ASSUME_OLDEST).peeks && readers.nodeOf(slot) !== "" &&
+    return readers.nodeOf(slot) !== "" &&
       !readers.isSilent(owner, slot);
   }
 

@@ -6,7 +6,6 @@ import type { Steps } from "../../keyspace/steps.ts";
 import { assert } from "../../platform/assert.ts";
 import { KvError } from "../../platform/errors.ts";
 import { SINGLE_SLOT } from "../../platform/limits.ts";
-import { ASSUME_OLDEST, supports } from "../../ring/features.ts";
 import { countsFrequencies, NO_MAXMEMORY } from "../../ring/maxmemory.ts";
 import type { Stamp } from "../../replication/appender.ts";
 import { asKvError, errorToDetail } from "../../rpc/errors.ts";
@@ -253,7 +252,6 @@ export class StagedRun {
       following: ring?.following,
       mayBeBrief: pending.mayBeBrief,
       countsFrequencies: countsFrequencies((ring?.maxmemory ?? NO_MAXMEMORY).policy),
-      takesFloors: supports(ring ?? ASSUME_OLDEST, "floors"),
       config: { ...writeLimitsOf(this.parts), msn: config.msn, hash: config.hash },
       ...partSizeOf(config),
     };

@@ -1,12 +1,10 @@
 /** Whole databases as a large run sees them: the stored keys under a locked prefix, and those that it has created. */
 
-import { type Databases, Refusal, type ScannedKeys } from "../../keyspace/context.ts";
+import type { Databases, ScannedKeys } from "../../keyspace/context.ts";
 import { ALL_HIGH_DATABASES, keyOfName, type RowName, rowName } from "../../keyspace/rows.ts";
-import { OUT_OF_MEMORY } from "../../platform/errors.ts";
 import type { Caller } from "../../platform/ports.ts";
 import { mayRead, refusalOfAll } from "../execution/key_checks.ts";
 import { WrittenKeys } from "../execution/written_keys.ts";
-import { ROW_OVERHEAD_BYTES } from "./key_cache.ts";
 import type { Task } from "./protocol.ts";
 import type { Scanned, StoredRows } from "./stored_rows.ts";
 import { ALL_LOW_DATABASES, isHighDatabase } from "../../platform/spaces.ts";
@@ -57,7 +55,7 @@ export class LargeDatabases implements Databases {
   readonly #passed = { slots: 0, keys: 0 };
 
   constructor(
-    private readonly task: Pick<Task, "config" | "takesFloors" | "memoryBytesMax">,
+    task: Pick<Task, "config">,
     private readonly stored: StoredRows,
     private readonly writes: FlushedWrites,
     private readonly run: Hooks,
@@ -93,10 +91,10 @@ export class LargeDatabases implements Databases {
    */
   filled(which: number | "all"): number[] {
     const named = which === "all" ? ALL_LOW_DATABASES : [which];
-    const takesHigh = which === "all" && this.task.config.features.wideTags;
+    const takesHigh = which === "all";
     const uncounted = named.filter((db) => this.#counts[db] === undefined);
     const starts = uncounted.map((db) => rowName(db, "")).concat(takesHigh ? [ALL_HIGH_DATABASES] : []);
-    if (!this.task.takesFloors || starts.length === 0) return named.filter((db) => this.count(db) > 0);
+    if (starts.length === 0) return named.filter((db) => this.count(db) > 0);
     const bySlot = this.stored.census(starts);
     const withKeys = bySlot.flatMap((counts) => [...counts.keys()]).concat([...this.#changes.keys()]);
     const high = takesHigh ? new Set(withKeys.filter(isHighDatabase)) : [];
@@ -111,7 +109,6 @@ export class LargeDatabases implements Databases {
    * their pages to other keys.
    */
   clear(db: number, remove: (key: string) => void): void {
-    if (!this.task.takesFloors) return this.#removeEach(db, remove);
     for (const key of this.writes.keysIn(db)) remove(key);
     for (const [slot, count] of this.#storedCounts(db).entries()) {
       if (count > 0) this.writes.raiseFloor(slot, db, count);
@@ -120,24 +117,6 @@ export class LargeDatabases implements Databases {
     this.#ahead.clear();
     this.#counts[db] = [];
     this.#changes.delete(db);
-  }
-
-  /**
-   * Flushes the database key by key, where floors are not available. It refuses at once what cannot fit into memory,
-   * since the database is locked meanwhile.
-   */
-  #removeEach(db: number, remove: (key: string) => void): void {
-    const count = this.count(db);
-    // The run holds each key as it is stored, and its delete.
-    if (2 * ROW_OVERHEAD_BYTES * count > this.task.memoryBytesMax) {
-      const problem = `a flush of ${count} keys needs every server to run this version`;
-      throw new Refusal(
-        "too-large",
-        `${OUT_OF_MEMORY}: ${problem}: finish the upgrade (see kv status)`,
-        "out-of-memory",
-      );
-    }
-    for (const key of this.keys(db, "")) remove(key);
   }
 
   scan(db: number, prefix: string, slot: number, from: number, count: number): ScannedKeys {

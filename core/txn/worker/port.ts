@@ -16,8 +16,6 @@ export interface LargeUnit {
   /** Whether the unit only reads, and so has no effects but expiries. */
   readonly isReadOnly: boolean;
   readonly following?: Following | undefined;
-  /** Whether all nodes support floors, which flush a database by one row. Otherwise a flush must delete each key. */
-  readonly takesFloors?: boolean | undefined;
   /**
    * Whether the unit has looked at a whole database, as KEYS does. It may then be large only because it needs a grant
    * for all those keys, and be short enough to run without a thread.

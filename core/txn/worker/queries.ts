@@ -13,16 +13,12 @@ export interface Question {
   readonly scan?:
     | { readonly prefix: RowName; readonly from: number; readonly count: number; readonly values: boolean }
     | undefined;
-  /**
-   * Whether each row should come with its idle time and frequency of use. A node of 0.4 ignores this, and `used` too.
-   */
+  /** Whether each row should come with its idle time and frequency of use. */
   readonly needsUse?: boolean;
   readonly used?: readonly UsedKey[];
-  /**
-   * Whether the answer should have the number of keys in each database. Only nodes that support floors understand it.
-   */
+  /** Whether the answer should have the number of keys in each database. */
   readonly isCensus?: boolean;
-  /** Whether strings should come without their values, unless one is needed. A node of 0.6 ignores this. */
+  /** Whether strings should come without their values, unless one is needed. */
   readonly skipsStrings?: boolean;
 }
 
@@ -111,17 +107,13 @@ export function decodeQuestion(bytes: Uint8Array): Question {
   const scan = prefix === ""
     ? undefined
     : { prefix, from: reader.u32(), count: reader.u32(), values: reader.u32() > 0 };
-  // The question of a node of 0.4 ends here.
-  if (reader.isAtEnd) return { rows, needsValue, scan };
   const needsUse = reader.u8() > 0;
   const used = reader.times(
     reader.u32(),
     () => ({ name: reader.text(), use: reader.u8() > 0 ? readUse(reader) : undefined }),
   );
-  // The question of a node of 0.5 ends here.
-  const isCensus = !reader.isAtEnd && reader.u8() > 0;
-  // The question of a node of 0.6 ends here.
-  const skipsStrings = !reader.isAtEnd && reader.u8() > 0;
+  const isCensus = reader.u8() > 0;
+  const skipsStrings = reader.u8() > 0;
   return { rows, needsValue, scan, needsUse, used, isCensus, skipsStrings };
 }
 

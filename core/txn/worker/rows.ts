@@ -77,7 +77,7 @@ export class LargeRows extends UnitRows implements FlushedWrites {
   #newIds: NewIds | undefined;
 
   constructor(
-    task: Pick<Task, "config" | "following" | "takesFloors" | "memoryBytesMax">,
+    task: Pick<Task, "config" | "following" | "memoryBytesMax">,
     private readonly stored: StoredRows,
     private readonly run: Hooks,
   ) {

@@ -16,7 +16,7 @@ import { LruCache } from "../../platform/lru_cache.ts";
 import type { Caller } from "../../platform/ports.ts";
 import { fnv1a32Binary } from "../../ring/keys.ts";
 import { SCAN_END, scanPositionOf } from "../../storage/entries/key_index.ts";
-import { isTooNew, isValid, mayRead, tooNew } from "../execution/key_checks.ts";
+import { isValid, mayRead } from "../execution/key_checks.ts";
 import { prefixName, slotOfName } from "../delegation/names.ts";
 import { type CachedKey, KeyCache, LONG_VALUES_BYTES_MAX } from "./key_cache.ts";
 import type { Query } from "./port.ts";
@@ -128,7 +128,6 @@ export class StoredRows {
   }
 
   #lookUp(slot: number, name: RowName, need: Need): CachedKey {
-    if (isTooNew(this.task.config, keyOfName(name))) throw tooNew();
     if (this.#hidden.has(spaceOfName(name))) return ABSENT;
     const keys = this.#keys;
     keys.noteKey();
@@ -281,7 +280,7 @@ export class StoredRows {
     for (let bytes = 0; this.#declaredAt < this.declared.length && bytes < DECLARED_BYTES;) {
       const name = this.declared[this.#declaredAt++]!;
       const key = keyOfName(name);
-      if (!isValid(key) || isTooNew(this.task.config, key) || !mayRead(this.caller, key)) continue;
+      if (!isValid(key) || !mayRead(this.caller, key)) continue;
       const slot = slotOfName(name, this.task.config);
       const prefix = this.#prefixes.lockFor(name, true);
       const id = inSlot(slot, prefix ?? "");

@@ -94,13 +94,6 @@ export const FLUSH_MUTANTS: readonly Mutant[] = [
     "=> slot < 0);",
     "a backup has half of a flush",
   ]]),
-  ...inCluster("until all nodes know", [[
-    "flush: floors are raised during an upgrade",
-    "txn/staged/run.ts",
-    'supports(ring ?? ASSUME_OLDEST, "floors")',
-    "true",
-    "an older replica shows the flushed keys",
-  ]]),
   ...inCluster("makes room", [[
     "flush: flushed keys count against maxmemory",
     "node/eviction/eviction.ts",

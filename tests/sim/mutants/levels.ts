@@ -14,13 +14,6 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
       "an older member acknowledges records that it cannot apply",
     ],
   ]),
-  ...mutantsOf("core", { test: SEEDS, filter: "JSON and Bloom filters" }, [[
-    "levels: JSON is stored before its level",
-    "txn/execution/key_checks.ts",
-    "!limits.features.wideTags && isModuleType(type)",
-    "false",
-    "an older replica misreads the row's type",
-  ]]),
   ...mutantsOf("core", { test: "tests/unit/ring/features_test.ts", filter: "lacks the machines" }, [[
     "levels: a server without a ring trusts as 0.4 did",
     "cluster/credentials.ts",

@@ -108,12 +108,5 @@ export const LONG_VALUE_MUTANTS: readonly Mutant[] = [
       "0",
       "a key of 16 KiB or more is lost",
     ],
-    [
-      "a long key is asked for during an upgrade",
-      "txn/execution/run_rows.ts",
-      "claim.slot !== this.parts.owner.slot) throw tooNew()",
-      'claim.key === "") throw tooNew()',
-      "a node of 0.4 gets a name at which it fails",
-    ],
   ]),
 ];

@@ -76,13 +76,6 @@ export const ROW_MUTANTS: readonly Mutant[] = [
       "pending = this.output.reserve()",
       "a pipeline's replies come out of order",
     ],
-    [
-      "bundles: an older front end gets joined replies",
-      "keyspace/redis/session.ts",
-      "unit.isBundle && unit.joinsReplies",
-      "unit.isBundle",
-      "its clients get no replies during an upgrade",
-    ],
   ]),
   ...mutantsOf("core/txn", { test: "tests/unit/txn/any_size_test.ts" }, [
     [

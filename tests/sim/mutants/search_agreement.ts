@@ -16,18 +16,9 @@ export const SEARCH_AGREEMENT_MUTANTS: readonly Mutant[] = [
     [
       "a node reports Dutch stems",
       "keyspace/search/query/matches.ts",
-      "stems.size === 0 || !hasChangedStems(language)",
+      "stems.size === 0 || !travelsAsWords(language)",
       "true",
       "a server with another stemmer marks other words",
-    ],
-  ]),
-  ...mutantsOf("core", { test: "tests/unit/search/dutch_test.ts", filter: "a front end marks" }, [
-    [
-      "a front end reads the stems of 0.8 with its own stemmer",
-      "keyspace/search/stems.ts",
-      "hasChangedStems(language) ? stemBy(undefined, word, language) : stemOf(word, language)",
-      "stemOf(word, language)",
-      "matched words stay unmarked during an upgrade",
     ],
   ]),
   ...mutantsOf("core", { test: "tests/unit/search/self_distance_test.ts", filter: "from itself" }, [

@@ -81,7 +81,7 @@ Deno.test("SCAN returns every key once, in small pages, while the owner of its c
   const found: string[] = [];
   for (let cursor = "0", pages = 0; pages === 0 || cursor !== "0"; pages++) {
     if (pages === 7) {
-      nodeOf(new KeyCursors(slots.length, false).placeOf(Number(cursor)).slot)!.kill("process");
+      nodeOf(new KeyCursors(slots.length).placeOf(Number(cursor)).slot)!.kill("process");
     }
     const [next, keys] = pageOf(await call(`scan ${cursor} count 7`));
     assert(keys.length < 14, `a page of ${keys.length}`);

@@ -16,10 +16,8 @@ Deno.test("calls of scripts: a front end gets numbers that never change", async 
   const unit = new RunnableRedisUnit(newUnit([["eval", script, "0"]]));
   const numbered = Completion.decode(finished(unit.run(new MemoryKeyspace().context, MEMBER))).script!;
   assertEquals([numbered.commands, numbered.commandNumbers], [[], [241255005, 253697114]]);
-  assertEquals(numbered.counts.map((count, i) => `${calledTitle(numbered, i)} ${count}`), [
-    "set 2",
-    "xinfo|groups 1",
-  ]);
+  const calls = numbered.counts.map((count, i) => `${calledTitle(numbered, i)} ${count}`);
+  assertEquals(calls, ["set 2", "xinfo|groups 1"]);
   assertEquals(
     calledTitle({ ...numbered, commandNumbers: [1] }, 0),
     undefined,

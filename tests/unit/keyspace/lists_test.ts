@@ -6,7 +6,7 @@ import { Blocked } from "../../../core/keyspace/redis/command.ts";
 import { rowName } from "../../../core/keyspace/rows.ts";
 import { DamagedCollection, Page } from "../../../core/keyspace/tree/page.ts";
 import { observe } from "../txn/spies.ts";
-import { MemoryKeyspace } from "./memory.ts";
+import { MemoryKeyspace, overlongElement } from "./memory.ts";
 
 function elements(count: number, from = 0): string[] {
   return Array.from({ length: count }, (_, i) => String(from + i).padStart(16, "e"));
@@ -175,13 +175,11 @@ Deno.test("lists: a missing or malformed page or row is an error of its key, whi
   }
 });
 
-Deno.test("lists: below level 4 an element over the limit is refused, and nothing is pushed", () => {
+Deno.test("lists: an element over the limit is refused, and nothing is pushed", () => {
   const keyspace = withList(1);
-  keyspace.limits.pieceBytes = undefined;
-  const longest = "x".repeat(1 << 20);
-  assertThrows(() => keyspace.call("RPUSH", "list", "a", longest + "x"), Refusal, "1048576");
-  assertThrows(() => keyspace.call("LSET", "list", 0, longest + "x"), Refusal, "1048576");
-  assertEquals(keyspace.call("RPUSH", "list", longest), 2);
+  assertThrows(() => keyspace.call("RPUSH", "list", "a", overlongElement()), Refusal, "limit of 535822336");
+  assertThrows(() => keyspace.call("LSET", "list", 0, overlongElement()), Refusal, "limit of 535822336");
+  assertEquals(keyspace.call("RPUSH", "list", "a"), 2);
 });
 
 Deno.test("lists: notifications come in Redis' order, and a move within a list keeps its TTL", () => {

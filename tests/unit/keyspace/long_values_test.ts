@@ -6,7 +6,6 @@ import { Refusal } from "../../../core/keyspace/context.ts";
 import { rowName } from "../../../core/keyspace/rows.ts";
 import { seeded } from "../fixtures/random.ts";
 import { MemoryKeyspace } from "./memory.ts";
-import { ALL_FEATURES } from "../../../core/ring/features.ts";
 
 const LONG = "0123456789\xff".repeat(200_000);
 
@@ -191,8 +190,6 @@ Deno.test("members that differ near the end of what a stub has of them keep thei
 Deno.test("an element over the limit is refused, and a missing piece is an error", () => {
   const keyspace = new MemoryKeyspace();
   assertThrows(() => checkElementBytes(keyspace.session, (511 << 20) + 4097), Refusal, "limit of 535822336");
-  keyspace.limits.features = { ...ALL_FEATURES, longKeys: false };
-  assertThrows(() => keyspace.call("RPUSH", "l", "x".repeat(65 << 20)), Refusal, "limit of 67108864 until");
   keyspace.call("RPUSH", "l", LONG);
   keyspace.pages.delete(keyspace.pages.keys().next().value!);
   assertThrows(() => keyspace.call("LPOP l"), Refusal, "piece 0 of a long element is missing");

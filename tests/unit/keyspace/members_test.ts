@@ -3,8 +3,7 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { Refusal } from "../../../core/keyspace/context.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
-import { MemoryKeyspace } from "./memory.ts";
-import { ALL_FEATURES } from "../../../core/ring/features.ts";
+import { MemoryKeyspace, overlongElement } from "./memory.ts";
 
 const names = (count: number, prefix = "m") => Array.from({ length: count }, (_, i) => `${prefix}${i}`);
 const sortedOf = (reply: unknown) => (reply as string[]).toSorted();
@@ -96,16 +95,6 @@ Deno.test("a scan is one page if Redis would pack the collection, and otherwise 
   }
 });
 
-Deno.test("a scan has long cursors until all servers are upgraded, and then goes on from one", () => {
-  const kv = withSet(names(1500));
-  kv.limits.features = { ...ALL_FEATURES, shortCursors: false };
-  const [cursor, first] = kv.call("sscan s 0 count 1000") as [string, string[]];
-  assert(Number(cursor) > 2 ** 31, `the cursor ${cursor}`);
-  kv.limits.features = ALL_FEATURES;
-  const [end, rest] = kv.call("sscan", "s", cursor, "count", 1000) as [string, string[]];
-  assertEquals([end, [...first, ...rest].sort()], ["0", names(1500).sort()]);
-});
-
 Deno.test("members with the same hash come in one page of a scan", () => {
   // The hash is stored. If these two stop colliding, it has changed, and stored sets have become unreadable.
   const twins = ["t33020", "t37544"];
@@ -155,11 +144,11 @@ Deno.test("a reply that would fill the memory is refused, and so is a long membe
     ["hrandfield", "h", -5000, "withvalues"],
     ["hmget", "h", ...Array(5000).fill("f")],
     ["sort", "l", "by", "nothing", "get", "*->f"],
-    ["hset", "h", "short", "1", long, long.repeat(2)],
-    ["sadd", "s", "short", long.repeat(3)],
   ];
-  kv.limits.pieceBytes = undefined;
   for (const words of refused) assertThrows(() => kv.call(...words), Refusal);
+  kv.budget = Infinity;
+  assertThrows(() => kv.call("hset", "h", "short", "1", "f", overlongElement()), Refusal, "over the limit");
+  assertThrows(() => kv.call("sadd", "s", "short", overlongElement()), Refusal, "over the limit");
   assertEquals([kv.call("hlen h"), kv.call("scard s")], [1, 1]);
 });
 

@@ -1,5 +1,6 @@
 /** A keyspace in memory with a settable clock, on which unit tests run Redis commands without a cluster. */
 
+import { ELEMENT_BYTES_MAX, NAME_BYTES } from "../../../core/keyspace/redis/collection.ts";
 import { Abort, type Context, Refusal, type Rows } from "../../../core/keyspace/context.ts";
 import { encodedValue, type Value } from "../../../core/keyspace/drafts.ts";
 import { sweep } from "../../../core/keyspace/tree/garbage.ts";
@@ -11,7 +12,6 @@ import { type Row, type RowName, rowName, RowType, storableExpiry } from "../../
 import { auditPages, auditTimers } from "../../../core/keyspace/audit/trees.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
 import { ALL_LOW_DATABASES } from "../../../core/platform/spaces.ts";
-import { ALL_FEATURES } from "../../../core/ring/features.ts";
 import { fnv1a32Binary, slotOf } from "../../../core/ring/keys.ts";
 import { discard, expireWholeHash, timerEffect } from "../../../core/keyspace/tree/timers.ts";
 
@@ -31,8 +31,7 @@ export class MemoryKeyspace {
   readonly limits = {
     keyBytesMax: 60 << 10,
     valueBytesMax: 1 << 20,
-    features: ALL_FEATURES,
-    pieceBytes: (256 << 10) as number | undefined,
+    pieceBytes: 256 << 10,
   };
   /** What one command may spend. */
   budget = 300_000;
@@ -272,4 +271,9 @@ export function plain(reply: Reply): Plain {
   if ("items" in reply) return reply.items.map(plain);
   if (reply.type === "null-array") return null;
   return (reply.type === "status" ? "+" : reply.type === "error" ? "-" : "") + reply.text;
+}
+
+/** Returns an element that is one byte too long for a collection. V8 allocates its bytes only if they are read. */
+export function overlongElement(): string {
+  return "x".repeat(ELEMENT_BYTES_MAX + NAME_BYTES + 1);
 }

@@ -1,7 +1,6 @@
-/** Producers, released entries and claims, where the comparison with Redis cannot look: clocks, replays and upgrades. */
+/** Producers, released entries and claims, where the comparison with Redis cannot look: clocks and replays. */
 
-import { assert, assertEquals, assertThrows } from "@std/assert";
-import { Refusal } from "../../../core/keyspace/context.ts";
+import { assert, assertEquals } from "@std/assert";
 import { Blocked } from "../../../core/keyspace/redis/command.ts";
 import { startReferenceRedis } from "../../differential/redis.ts";
 import { type Resp, show } from "../../differential/resp.ts";
@@ -9,7 +8,6 @@ import type { Target } from "../../differential/run.ts";
 import { needs } from "../../runner/tools.ts";
 import { MemoryKeyspace, type Plain } from "./memory.ts";
 import { MemoryTarget } from "./memory_target.ts";
-import { ALL_FEATURES } from "../../../core/ring/features.ts";
 
 function property(redis: MemoryKeyspace, name: string): Plain | undefined {
   const words = redis.call("xinfo stream s") as Plain[];
@@ -63,24 +61,6 @@ Deno.test("a claim that blocks says when the next entry is due, and costs the sa
   assert(result instanceof Blocked);
   assertEquals([result.dueInMs, result.retry?.slice(4, 6)], [600, ["claim", "1000"]]);
   assert(redis.spent < 100, `${redis.spent}`);
-});
-
-Deno.test("older nodes get no stream that they would misread", () => {
-  const redis = new MemoryKeyspace();
-  redis.limits.features = { ...ALL_FEATURES, streamExtensions: false };
-  for (const call of ["xadd s 1 f v", "xgroup create s g 0", "xreadgroup group g c streams s >"]) {
-    redis.call(call);
-  }
-  for (
-    const call of [
-      "xnack s g fail ids 1 1",
-      "xreadgroup group g c claim 0 streams s >",
-      "xadd s idmp p a * f v",
-      "xidmprecord s p a 1",
-      "xcfgset s idmp-maxsize 5",
-    ]
-  ) assertThrows(() => redis.call(call), Refusal, "finish the upgrade");
-  assertEquals(redis.call("xackdel s g acked ids 1 1"), [1]);
 });
 
 Deno.test(

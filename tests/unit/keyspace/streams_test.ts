@@ -4,7 +4,7 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import { Refusal } from "../../../core/keyspace/context.ts";
 import { Blocked } from "../../../core/keyspace/redis/command.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
-import { MemoryKeyspace, type Plain, plain } from "./memory.ts";
+import { MemoryKeyspace, overlongElement, type Plain, plain } from "./memory.ts";
 
 function filled(length: number, value = "v"): MemoryKeyspace {
   const redis = new MemoryKeyspace();
@@ -168,17 +168,12 @@ Deno.test("streams: a blocked XREADGROUP writes once a second at most, and learn
   assertEquals(redis.call(...retry!), "-WRONGTYPE Operation against a key holding the wrong kind of value");
 });
 
-Deno.test("streams: a long backlog is delivered in parts only during an upgrade, and short commands stay cheap beside it", () => {
+Deno.test("streams: a long backlog is delivered whole, and short commands stay cheap beside it", () => {
   const length = 15_000;
   const redis = filled(length);
   redis.call("xgroup create s g 0");
-  redis.call("xgroup create s whole 0");
-  assertEquals(idsRead(redis.call("xreadgroup group whole c streams s >")).length, length);
-  redis.limits.pieceBytes = undefined;
-  const parts: string[][] = [];
-  do parts.push(idsRead(redis.call("xreadgroup group g c streams s >"))); while (parts.at(-1)!.length > 0);
-  assertEquals(parts.flat(), spelled(Array.from({ length }, (_, i) => i + 1)));
-  assert(parts.length > 2 && parts[0]!.length > 5000);
+  const delivered = idsRead(redis.call("xreadgroup group g c streams s >"));
+  assertEquals(delivered, spelled(Array.from({ length }, (_, i) => i + 1)));
   for (
     const command of [
       "xadd s * f v",
@@ -203,23 +198,9 @@ Deno.test("streams: a long backlog is delivered in parts only during an upgrade,
   assertEquals(redis.audit(), []);
 });
 
-Deno.test("streams: a history that is scattered over many pages is delivered in parts that fit into a record", () => {
-  const redis = filled(6000);
-  redis.limits.pieceBytes = undefined;
-  redis.call("xgroup create s g 0");
-  // The long name leaves one of the other consumer's entries in each page.
-  for (let n = 0; n < 6000; n++) {
-    redis.call(`xreadgroup group g ${n % 2 ? "a" : "b".repeat(900)} count 1 streams s >`);
-  }
-  const before = new Set(redis.pages.values());
-  assert(idsRead(redis.call("xreadgroup group g a streams s 0")).length > 1000);
-  const written = [...redis.pages.values()].filter((page) => !before.has(page));
-  assert(written.reduce((bytes, { length }) => bytes + length, 0) < 2 << 20);
-});
-
 Deno.test("streams: long entries are delivered and claimed a few at a time", () => {
-  const redis = filled(5, "v".repeat(900_000));
-  redis.limits.pieceBytes = undefined;
+  const redis = filled(5, "v".repeat(22 << 20));
+  redis.budget = Infinity;
   redis.call("xgroup create s g 0");
   const read = (id: string) => idsRead(redis.call(`xreadgroup group g c count 5 streams s ${id}`));
   assertEquals([read(">"), read(">"), read("0")], [["1-0", "2-0"], ["3-0", "4-0"], ["1-0", "2-0"]]);
@@ -229,11 +210,10 @@ Deno.test("streams: long entries are delivered and claimed a few at a time", () 
 
 Deno.test("streams: an entry or a name over its limit is refused, and nothing changes", () => {
   const redis = filled(1);
-  Object.assign(redis.limits, { valueBytesMax: 16, pieceBytes: undefined });
   redis.call("xgroup create s g 0");
   const before = redis.call("xinfo stream s full");
   const name = "n".repeat(61_441);
-  assertThrows(() => redis.call("xadd s * field 123456 other 1"), Refusal, "limit of 16");
+  assertThrows(() => redis.call("xadd", "s", "*", "f", overlongElement()), Refusal, "limit of 535822336");
   assertThrows(() => redis.call(`xgroup create s ${name} 0`), Refusal, "limit of 61440");
   assertThrows(() => redis.call(`xreadgroup group g ${name} streams s >`), Refusal, "limit of 61440");
   assertEquals(redis.call("xinfo stream s full"), before);

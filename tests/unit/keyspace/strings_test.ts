@@ -1,7 +1,6 @@
 /** Strings, keys and TTLs, where the comparison with Redis cannot look: kv's limits, its clocks, and trial runs. */
 
-import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
-import { Refusal } from "../../../core/keyspace/context.ts";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import {
   encodeSketch,
   mergeSketch,
@@ -9,25 +8,6 @@ import {
   REGISTERS,
 } from "../../../core/keyspace/redis/strings/sketch.ts";
 import { MemoryKeyspace } from "./memory.ts";
-
-Deno.test("strings: below level 4 a value grows to the limit, and a write beyond it is refused", () => {
-  const redis = new MemoryKeyspace();
-  Object.assign(redis.limits, { valueBytesMax: 16, pieceBytes: undefined });
-  assertEquals([redis.call("setrange k 15 x"), redis.call("setbit k 127 1")], [16, 0]);
-  const before = redis.call("get k");
-  for (
-    const command of [
-      "append k x",
-      "setrange k 16 x",
-      "setrange k 536870911 x",
-      "setbit k 128 1",
-      "setbit k 4294967295 1",
-      "bitfield k set u8 0 1 incrby u2 127 1",
-    ]
-  ) assertThrows(() => redis.call(command), Refusal, "16 bytes");
-  assertEquals(redis.call("get k"), before);
-  assertEquals([redis.call("getbit k 4294967295"), redis.call("bitfield k get i64 4294967295")], [0, [0]]);
-});
 
 Deno.test("strings: LCS of long values is refused before its table is allocated", () => {
   const redis = new MemoryKeyspace();

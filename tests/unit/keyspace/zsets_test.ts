@@ -6,8 +6,7 @@ import { Blocked, keysOf } from "../../../core/keyspace/redis/command.ts";
 import { formatDouble } from "../../../core/keyspace/protocol/numbers.ts";
 import { REDIS_COMMANDS } from "../../../core/keyspace/redis/table.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
-import { MemoryKeyspace } from "./memory.ts";
-import { ALL_FEATURES } from "../../../core/ring/features.ts";
+import { MemoryKeyspace, overlongElement } from "./memory.ts";
 
 type Pair = [name: string, score: number];
 
@@ -139,9 +138,8 @@ Deno.test("a write keeps the TTL, a store drops it, and a member over the limit 
   const keyspace = new MemoryKeyspace();
   for (const command of ["zadd z 1 a 2 b", "expire z 100", "zadd z 3 c", "zpopmin z"]) keyspace.call(command);
   assertEquals(keyspace.call("ttl z"), 100);
-  // The lower limit, which holds during an upgrade, keeps the test small.
-  keyspace.limits.features = { ...ALL_FEATURES, longKeys: false };
-  assertThrows(() => keyspace.call("zadd", "z", 1, "d", 2, "x".repeat((65 << 20) + 1)), Refusal, "limit");
+  keyspace.budget = Infinity;
+  assertThrows(() => keyspace.call("zadd", "z", 1, "d", 2, overlongElement()), Refusal, "limit");
   assertEquals(keyspace.call("zunionstore z 1 z"), 2);
   assertEquals(keyspace.call("ttl z"), -1);
 });

@@ -278,7 +278,9 @@ Deno.test("lua: the cache is bounded in bytes, and keeps what is in use", async 
   const twoMegabytes = "local s = 'x'; for i = 1, 21 do s = s .. s end";
   const code = (n: number) =>
     `#!lua name=l\n${twoMegabytes}; redis.register_function('f', function() return #s + ${n} end)`;
-  const call = (n: number) => redis.call("fcall", `${sha1Hex(code(n))}:f`, 0);
+  // No load writes this stamp, so it stays empty, and each call gets the library that it names.
+  Object.assign(redis.limits, { stampKeys: { own: "stamp", all: [] } });
+  const call = (n: number) => redis.call("fcall", `${sha1Hex(code(n))}@:f`, 0);
   for (let n = 0; n <= CACHE_BYTES_MAX / 2 ** 21; n++) {
     redis.call("function", "libraries", "replace", code(n));
     assertEquals(call(0), 2 ** 21);

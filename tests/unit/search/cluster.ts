@@ -11,18 +11,16 @@ import { plain, world } from "../router/world.ts";
 export async function searchable(config: Parameters<typeof world>[0]) {
   const base = await world(config);
   const { client, ports, run, call, stage } = base;
-  /** What the front end gets for its questions, and the level that it sees. A test may replace both. */
+  /** What the front end gets for its questions. A test may replace it. */
   const wire = {
     search:
       ((question, options) => client.databases.search(question, options)) as Client["databases"]["search"],
-    level: stage.cluster.rings.ring!.level,
   };
   const databases: Partial<Client["databases"]> = {
     indexes: (key, options) => client.databases.indexes(key, options),
     search: (question, options) => wire.search(question, options),
   };
-  const ring = async () => ({ ...await client.ring(), level: wire.level });
-  const searches = new Searches({ databases, ring } as Client, ports, {
+  const searches = new Searches({ databases, ring: () => client.ring() } as Client, ports, {
     timeoutMs: 20_000,
   });
   const replyTo = async (kind: QueryKind, args: readonly string[]) =>

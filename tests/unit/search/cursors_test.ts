@@ -137,8 +137,8 @@ Deno.test("lost messages neither skip nor repeat a page", async () => {
   assertMatch(await read(id), /^-Cursor not found.*has not finished/);
 });
 
-Deno.test("cursors are limited in number and memory, belong to one user, and wait for the upgrade", async () => {
-  const { ports, wire, call, replyTo } = await searchable({ msn: 1 });
+Deno.test("cursors are limited in number and memory, and belong to one user", async () => {
+  const { ports } = await searchable({ msn: 1 });
   const memory = { bytesMax: 10_000_000, usedBytes: 0, cursorBytes: 0 };
   const definitionOf = () => parseCreate("i PREFIX 1 doc: SCHEMA n TAG".split(" "));
   const cursors = new KeptCursors({ ...ports, memory, definitionOf });
@@ -164,8 +164,4 @@ Deno.test("cursors are limited in number and memory, belong to one user, and wai
   assertThrows(() => open(20_000, MEMBER, "other"), KvError, "left for cursors");
   cursors.keepOnly(new Set());
   assertEquals(memory.cursorBytes, 0);
-
-  await call("ft.create idx SCHEMA n TAG");
-  wire.level = 7;
-  assertMatch(await replyTo("aggregate", ["*", "WITHCURSOR"]).then(String, String), /finish the upgrade/);
 });

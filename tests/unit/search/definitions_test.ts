@@ -15,7 +15,6 @@ import {
 } from "../../../core/keyspace/search/engine.ts";
 import { fuzz } from "../fuzz.ts";
 import { MemoryKeyspace } from "../keyspace/memory.ts";
-import { ALL_FEATURES } from "../../../core/ring/features.ts";
 
 const KEYWORDS =
   "WEIGHT PHONETIC SEPARATOR SORTABLE UNF NOSTEM NOINDEX CASESENSITIVE WITHSUFFIXTRIE INDEXEMPTY " +
@@ -58,14 +57,6 @@ Deno.test("a definition that 0.7 has stored and could not read works", () => {
     "name",
     "weight",
   ]);
-});
-
-Deno.test("a field that nodes of 0.7 would misread waits for the end of the upgrade", () => {
-  const kv = new MemoryKeyspace();
-  kv.limits.features = { ...ALL_FEATURES, optionLikeFields: false };
-  kv.call("FT.CREATE i SCHEMA name TEXT");
-  assertThrows(() => kv.call("FT.ALTER i SCHEMA ADD weight NUMERIC"), Refusal, "named like an option");
-  assertEquals(kv.wire("FT.ALTER i SCHEMA ADD price NUMERIC weight NUMERIC"), "+OK\r\n");
 });
 
 Deno.test("an unreadable definition harms only itself, and can be dropped", () => {

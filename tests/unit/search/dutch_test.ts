@@ -1,8 +1,7 @@
-/** Dutch has the stems of Redis, and highlighting works beside release 0.8, which has others. */
+/** Dutch has the stems of Redis, and its matches travel as words. */
 
 import { assertEquals } from "@std/assert";
-import { type Listing, planQuery } from "../../../core/keyspace/search/engine.ts";
-import { Highlighter } from "../../../core/keyspace/search/query/highlight.ts";
+import { planQuery } from "../../../core/keyspace/search/engine.ts";
 import { perform } from "../../../core/keyspace/redis/search/tasks.ts";
 import type { Hits } from "../../../core/keyspace/redis/search/messages.ts";
 import { finished } from "../../../core/keyspace/steps.ts";
@@ -25,20 +24,11 @@ Deno.test("a Dutch adjective finds its inflected form", () => {
   }
 });
 
-Deno.test("a node reports Dutch matches as words, which any release can mark", () => {
+Deno.test("a node reports Dutch matches as words, which a front end of 0.9 can mark", () => {
   const { definition, fuel, source, indexes } = shop();
   const query = { kind: "search", args: ["zwaar", "HIGHLIGHT"] } as const;
   using index = indexes[0]!.snapshot();
   const plan = planQuery(definition, query.kind, query.args);
   const [hit] = (finished(perform(fuel, { index, source }, plan, { phase: "execute", query })) as Hits).hits;
   assertEquals([hit!.matched!.words, hit!.matched!.stems], [["zware"], []]);
-});
-
-Deno.test("a front end marks the Dutch stems that a node of 0.8 reports", () => {
-  const { definition, fuel } = shop();
-  const { highlighting } = planQuery(definition, "search", ["stoel", "HIGHLIGHT"]).output as Listing;
-  const matched = { language: "dutch", words: [], stems: ["stoel"] } as const;
-  // Only the stemmer of 0.8 removes the ending of a diminutive.
-  const row = finished(new Highlighter(fuel, highlighting!).row(["text", "een stoeltje"], matched));
-  assertEquals(row, ["text", "een <b>stoeltje</b>"]);
 });

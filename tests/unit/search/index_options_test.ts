@@ -1,8 +1,7 @@
 /** The options of FT.CREATE: what FILTER admits, and how all of them are stored and copied. */
 
-import { assertEquals, assertMatch, assertThrows } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import { madePermanent } from "../../../core/bulk/indexes.ts";
-import { Refusal } from "../../../core/keyspace/context.ts";
 import { CatalogEntry } from "../../../core/keyspace/redis/search/catalog.ts";
 import {
   canRunOn,
@@ -13,7 +12,6 @@ import {
   planQuery,
 } from "../../../core/keyspace/search/engine.ts";
 import { MemoryKeyspace } from "../keyspace/memory.ts";
-import { ALL_FEATURES } from "../../../core/ring/features.ts";
 
 const OPTIONS = [
   "FILTER @n>1",
@@ -81,17 +79,4 @@ Deno.test("all options come back from the stored words, and a copy can leave out
   assertEquals(parseStored(createWords(definition)), definition);
   const copy = madePermanent(new CatalogEntry(createWords(definition)));
   assertEquals(copy.definition, { ...definition, temporarySeconds: undefined });
-});
-
-Deno.test("options that nodes of 0.7 cannot read wait for the end of the upgrade", () => {
-  const kv = new MemoryKeyspace();
-  kv.limits.features = { ...ALL_FEATURES, searchOptions: false };
-  for (const option of OPTIONS) {
-    assertThrows(
-      () => kv.call(`FT.CREATE i ${option} SCHEMA n TAG`),
-      Refusal,
-      `option ${option.split(" ")[0]} of`,
-    );
-  }
-  assertEquals(kv.wire("FT.CREATE i NOHL LANGUAGE english SCHEMA n TAG"), "+OK\r\n");
 });

@@ -1,6 +1,6 @@
 /** GEO, FT.TAGVALS, fuzzy words, languages and HIGHLIGHT in a cluster, with rights, and in short steps. */
 
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { Permissions } from "../../../core/acl/permissions.ts";
 import { userWith } from "../../../core/acl/rules.ts";
 import type { Query } from "../../../core/keyspace/redis/search/messages.ts";
@@ -13,7 +13,6 @@ import { MemoryKeyspace } from "../keyspace/memory.ts";
 import { plain } from "../router/world.ts";
 import { searchable } from "./cluster.ts";
 import { hash, Slots } from "./slots.ts";
-import { FEATURES } from "../../../core/ring/features.ts";
 
 const REPLIES: readonly (readonly [Query["kind"], string, string])[] = [
   ["tagvals", "g", "g0 g1 g2 new"],
@@ -25,7 +24,7 @@ const REPLIES: readonly (readonly [Query["kind"], string, string])[] = [
 
 for (const msn of [1, 13]) {
   Deno.test(`a transaction and the owners give the same words, places and tags (${msn} slots)`, async () => {
-    const { call, repeat, run, connect, replyTo, search, wire } = await searchable({ msn });
+    const { call, repeat, run, connect, replyTo, search } = await searchable({ msn });
     await call("ft.create idx PREFIX 1 doc: LANGUAGE german LANGUAGE_FIELD l SCHEMA t TEXT g TAG p GEO");
     await repeat(40, (i) => `hset doc:${i} t Katzen g ${i === 2 ? "gone" : `G${i % 3}`} p ${i},0`);
     await search("*");
@@ -38,8 +37,6 @@ for (const msn of [1, 13]) {
     for (const [kind, args, reply] of REPLIES) {
       assertEquals(plain(await replyTo(kind, args.split(" "))), reply);
     }
-    wire.level = FEATURES.tagValues.level - 1;
-    await assertRejects(() => replyTo("tagvals", ["g"]), Error, "finish the upgrade");
   });
 }
 

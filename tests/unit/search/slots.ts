@@ -73,7 +73,7 @@ export class Slots {
     const document = this.documents.get(key);
     if (typeof document !== "string") return document;
     const collection = new Collection(
-      { read: () => undefined, spend: this.fuel.spend, random: () => 0 },
+      { read: () => undefined, spend: this.fuel.spend, random: () => 0, pieceBytes: Infinity },
       undefined,
     );
     const json = new JsonDocument(

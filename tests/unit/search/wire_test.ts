@@ -1,4 +1,4 @@
-/** Searches work between this release and 0.7, whichever has the front end. See `tests/releases/make_search.ts`. */
+/** Searches work between this release and 0.9, whichever has the front end. See `tests/releases/make_search.ts`. */
 
 import { assertEquals, assertObjectMatch } from "@std/assert";
 import { joined, readBinary } from "../../../core/platform/bytes.ts";
@@ -6,7 +6,7 @@ import { type Exchange, SETUP, SLOTS } from "../../releases/search_data.ts";
 import { searchable } from "./cluster.ts";
 
 const RECORDED: Exchange[] = Deno.readTextFileSync(
-  new URL("../../releases/0.7-search.jsonl", import.meta.url),
+  new URL("../../releases/0.9-search.jsonl", import.meta.url),
 )
   .trim().split("\n").map((line) => JSON.parse(line));
 
@@ -28,7 +28,7 @@ function parsed(answers: string): Record<string, unknown>[] {
   });
 }
 
-Deno.test("a node answers the questions of 0.7 as 0.7 does", async () => {
+Deno.test("a node answers the questions of 0.9 as 0.9 does", async () => {
   const { wire, run } = await filled();
   for (const { question, answers } of RECORDED.flatMap(({ rounds }) => rounds)) {
     const found = parsed(new TextDecoder().decode(joined(await run(wire.search(question)))));
@@ -37,9 +37,8 @@ Deno.test("a node answers the questions of 0.7 as 0.7 does", async () => {
   }
 });
 
-Deno.test("a front end asks the nodes of 0.7 as 0.7 does, and reads their answers", async () => {
+Deno.test("a front end asks the nodes of 0.9 as 0.9 does, and reads their answers", async () => {
   const { wire, replyTo } = await filled();
-  wire.level = 7;
   for (const { kind, args, rounds, reply } of RECORDED) {
     const left = [...rounds];
     wire.search = (asked) => {
@@ -47,8 +46,6 @@ Deno.test("a front end asks the nodes of 0.7 as 0.7 does, and reads their answer
       assertEquals(JSON.parse(asked), JSON.parse(question));
       return Promise.resolve([new TextEncoder().encode(answers)]);
     };
-    // Release 0.7 had no cursors.
-    const expected = reply.replace("index_capacity\r\n:0", "index_capacity\r\n:128");
-    assertEquals(readBinary(await replyTo(kind, args)), expected);
+    assertEquals(readBinary(await replyTo(kind, args)), reply);
   }
 });

@@ -3,7 +3,6 @@
 import { assertEquals } from "@std/assert";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { WorkerPool } from "../../../core/txn/worker/pool.ts";
-import { decodeQuestion, encodeQuestion } from "../../../core/txn/worker/queries.ts";
 import { world } from "../router/world.ts";
 import { observe } from "./spies.ts";
 
@@ -52,10 +51,4 @@ Deno.test("any size: a large MULTI has all its replies, also of a long string th
   const replies = await run(connect().send([...writes, ...Array(4).fill("get long"), "get none"].join("; ")));
   const expected = [...writes.keys(), ...Array(4).fill(part.repeat(6)), "nil"].join("; ");
   assertEquals([isLarge, replies === expected], [true, true]);
-});
-
-Deno.test("any size: a node answers the question of a worker of 0.4, which ends before the uses", () => {
-  const question = { rows: ["\0key"], needsValue: true, scan: undefined };
-  const laterBytes = 7;
-  assertEquals(decodeQuestion(encodeQuestion(question).slice(0, -laterBytes)), question);
 });

@@ -4,7 +4,6 @@ import { assert, assertEquals, assertMatch, fail } from "@std/assert";
 import type { Context } from "../../../core/keyspace/context.ts";
 import { lengthOf, readBinary } from "../../../core/platform/bytes.ts";
 import { defaultConfig } from "../../../core/platform/config.ts";
-import { ALL_FEATURES } from "../../../core/ring/features.ts";
 import type { SlotParts } from "../../../core/txn/slot.ts";
 import { answerQuery } from "../../../core/txn/worker/answer.ts";
 import { Execution } from "../../../core/txn/worker/execution.ts";
@@ -16,7 +15,7 @@ import { command, numberAt, store, world } from "./world.ts";
 const KEYS = Array.from({ length: 20_000 }, (_, i) => `job:${i}`);
 const STORED = 2000;
 const TASK: Task = {
-  config: { ...defaultConfig(), msn: 1, features: ALL_FEATURES },
+  config: { ...defaultConfig(), msn: 1 },
   ...{ isReadOnly: false, partRows: 100, partBytes: 1 << 20 },
   ...{ requestBytes: 0, user: undefined, nowMs: 0, seed: new Uint8Array(16) },
   ...{ fuelMax: 1e6, memoryBytesMax: 1 << 30 },

@@ -1,13 +1,6 @@
 /** TTLs of hash fields in a simulated cluster, against true time. */
 
-import {
-  assert,
-  assertAlmostEquals,
-  assertEquals,
-  assertMatch,
-  assertRejects,
-  assertThrows,
-} from "@std/assert";
+import { assert, assertAlmostEquals, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { firstDeadlineOf } from "../../../core/bulk/backup/saved_keys.ts";
 import { SnapshotBuffer } from "../../../core/bulk/backup/spool.ts";
 import { ScratchFile } from "../../../core/bulk/scratch_file.ts";
@@ -23,7 +16,6 @@ import { WALL_START_MS } from "../../sim/world/clock.ts";
 import { world } from "../router/world.ts";
 import { command, world as unitWorld } from "./world.ts";
 import { KeyspaceEvents } from "../../../core/router/pubsub/keyspace_events.ts";
-import { MemoryKeyspace } from "../keyspace/memory.ts";
 
 const KEYS = Array.from({ length: 8 }, (_, i) => `key${i}`);
 const pairs = (count: number, stem = "f") =>
@@ -186,13 +178,6 @@ Deno.test("fields expire on a full disk", async () => {
   stage.ownerOf("h").disk!.full(50 << 20);
   assertMatch(await call(`HSET h more ${"x".repeat(1 << 20)}`), /disk .* is full/);
   assertEquals([await call("HGET h f7"), await call("HKEYS h")], ["nil", "kept"]);
-});
-
-Deno.test("no field gets a TTL while older servers would misread it", () => {
-  const keyspace = new MemoryKeyspace();
-  keyspace.limits.pieceBytes = undefined;
-  assertThrows(() => keyspace.call("HSETEX h EX 9 FIELDS 1 f v"), Error, "finish the upgrade");
-  assertEquals(keyspace.call("HSETEX h FNX FIELDS 1 f v"), 1);
 });
 
 Deno.test("hashes with TTLs are counted by database, and nothing expires unasked during a pause", async () => {

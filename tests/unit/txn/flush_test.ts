@@ -18,7 +18,6 @@ import type { Machine } from "../../sim/machine.ts";
 import { world } from "../router/world.ts";
 import { textOf } from "../fixtures/bytes.ts";
 import { intercept, observe } from "./spies.ts";
-import { FEATURES } from "../../../core/ring/features.ts";
 
 /** A flush of more than 4 keys then takes floors in a single slot too, and a step of the sweep looks at 2 rows. */
 const LARGE_ROWS = 16;
@@ -157,21 +156,6 @@ for (const msn of [1, 13]) {
     assertEquals(await recorded("flushall"), "1 FLUSHALL");
     assertEquals(await recorded("flushall"), "1 FLUSHALL");
     assertEquals(await recorded("select 3; set a 1; eval redis.call('flushdb') 0"), "2 FLUSHDB 3");
-  });
-
-  Deno.test(`until all nodes know floors, a flush deletes each key: ${msn} slots`, async () => {
-    const { call, stage, sum, record, withoutSweeps } = await flushing(msn);
-    for (const { program } of stage.cluster.nodes) {
-      Object.assign(program!.ring!, { level: FEATURES.floors.level - 1 });
-    }
-    using _ = withoutSweeps();
-    assertEquals(await call("set early 1; flushall; set late 1; keys *"), "OK; OK; OK; late");
-    await stage.pass(500);
-    assertEquals([sum(({ keys }) => keys), sum(({ hasFloors }) => Number(hasFloors)), record()?.count], [
-      1,
-      0,
-      1,
-    ]);
   });
 
   Deno.test(`a backup waits for the sweep, and so has all of a flush: ${msn} slots`, async () => {

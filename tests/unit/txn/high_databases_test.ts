@@ -6,7 +6,6 @@ import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.t
 import { Space } from "../../../core/keyspace/rows.ts";
 import { DATABASES_MAX } from "../../../core/platform/spaces.ts";
 import { withDatabases } from "../../../core/ring/databases.ts";
-import { FEATURES } from "../../../core/ring/features.ts";
 import { treeFaults } from "../../sim/invariants/space.ts";
 import { world } from "../router/world.ts";
 import { textOf } from "../fixtures/bytes.ts";
@@ -88,12 +87,11 @@ Deno.test("a cluster has only the databases that a node has asked for", async ()
   );
 });
 
-Deno.test("the number of databases never decreases, and waits for the upgrade", async () => {
+Deno.test("the number of databases never decreases", async () => {
   const { stage } = await world({ databases: 20 });
   const ring = stage.cluster.rings.ring!;
   assertEquals(ring.databases, 20);
   assertEquals(withDatabases(ring, 17), undefined);
-  assertEquals(withDatabases({ ...ring, level: FEATURES.wideTags.level - 1 }, 64), undefined);
   assert(withDatabases(ring, 64)?.databases === 64);
 });
 

@@ -8,7 +8,6 @@ import { defaultConfig } from "../../../core/platform/config.ts";
 import { MEMBER } from "../../../core/platform/ports.ts";
 import { systemClock, systemRandom } from "../../../core/platform/system.ts";
 import { systemThreads } from "../../../core/platform/threads.ts";
-import { ALL_FEATURES } from "../../../core/ring/features.ts";
 import { WorkerPool } from "../../../core/txn/worker/pool.ts";
 import { decodeQuestion, encodeAnswer } from "../../../core/txn/worker/queries.ts";
 import type { RowSource } from "../../../core/txn/worker/port.ts";
@@ -41,7 +40,7 @@ Deno.test("a run in a thread begins again once a library that it needs is loaded
       request: [RedisUnit.encode(unit).finish()],
       caller: MEMBER,
       isReadOnly: false,
-      config: { ...defaultConfig(), msn: 1, features: ALL_FEATURES },
+      config: { ...defaultConfig(), msn: 1 },
       partRows: 100,
       partBytes: 1 << 20,
     }, EMPTY_SLOT);

@@ -1,6 +1,5 @@
 /** The hash at a key, with the TTLs of its fields. */
 
-import { checkUpgraded } from "../../context.ts";
 import { RowType } from "../../rows.ts";
 import { dueThroughMs } from "../../tree/timers.ts";
 import type { Steps } from "../../steps.ts";
@@ -96,7 +95,6 @@ export class Hash extends MemberMap {
 
   /** Sets the expiry time of a field, which must exist. */
   expireAt(field: string, unixMs: number): void {
-    checkUpgraded(this.stored.session.limits, "a TTL on a field");
     this.#deadlines.set(field, unixMs + this.#offsetMs());
   }
 

@@ -70,7 +70,7 @@ export class JsonKey {
 }
 
 function textBytesMaxOf({ limits }: Session): number {
-  return jsonTextBytesMax(limits.pieceBytes ?? Infinity);
+  return jsonTextBytesMax(limits.pieceBytes);
 }
 
 /** The row of a document; undefined if the key does not exist. Throws for another type. */

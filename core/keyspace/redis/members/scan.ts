@@ -77,8 +77,7 @@ export function scanMembers<M extends { readonly name: string }>(
     false,
     args[0]!.toUpperCase(),
   );
-  const isLong = !session.limits.features.shortCursors;
-  const { cursor, members } = collection.scan(hashAt(from, isLong), count);
+  const { cursor, members } = collection.scan(hashAt(from), count);
   const matches = ({ name }: M) => {
     session.spend(name.length * pattern.length / 256);
     // In Redis only the plain `*` matches the empty member, not `**`.
@@ -86,5 +85,5 @@ export function scanMembers<M extends { readonly name: string }>(
   };
   const found = pattern === "*" ? members : members.filter(matches);
   const items = omitsValues ? found.map(({ name }) => name) : found.flatMap(itemsOf);
-  return [String(memberCursorOf(cursor, isLong)), items];
+  return [String(memberCursorOf(cursor)), items];
 }

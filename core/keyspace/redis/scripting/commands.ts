@@ -3,8 +3,7 @@
  *
  * - `EVAL` is the client's, and `EVALSHA` has its SHA-1 in lower case.
  * - `FCALL SHA@STAMP:NAME` names the function with the SHA-1 of its library, and the stamp at which that was looked up
- *   (`keyspace/stamps.ts`). If the SHA-1 is outdated or empty, the owner looks it up. Without `@STAMP`, which older servers do not
- *   know, it takes the SHA-1 as it is.
+ *   (`keyspace/stamps.ts`). If the SHA-1 is outdated or empty, or has no stamp, the owner looks it up.
  * - `SCRIPT SUBJECT ACTION ...` reads, and `FUNCTION SUBJECT ACTION ...` writes. A command without keys goes to the slot of
  *   its first argument, so the subject is the key of the row that it needs first. Each replies with one bulk string.
  */
@@ -91,7 +90,7 @@ function functionIn([, word = ""]: Args): Called {
  */
 function currentLibrary(session: Session, called: Called): [sha: string, code?: string] {
   const { name, stamp } = called;
-  const isKnown = called.sha !== "" && (stamp === undefined || isStampCurrent(session, stamp));
+  const isKnown = called.sha !== "" && stamp !== undefined && isStampCurrent(session, stamp);
   const sha = isKnown ? called.sha : readSystem(session, functionKey(name));
   if (sha === called.sha) return [sha];
   const code = sha && readCode(session, sha);
@@ -141,9 +140,7 @@ function read(session: Session, [, subject = "", action, text = ""]: Args): Repl
       const sha = readSystem(session, subject);
       if (sha === undefined) throw functionNotFound();
       if (action === "source") return readCode(session, sha) ?? "";
-      // A front end of an older release does not ask for the stamp.
-      const isStamped = text === "stamped" && session.limits.stampKeys !== undefined;
-      return isStamped ? `${sha}@${readStamp(session)}` : sha;
+      return `${sha}@${readStamp(session)}`;
     }
     case "list":
       return JSON.stringify(readCatalog(session));

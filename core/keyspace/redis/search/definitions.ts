@@ -1,16 +1,8 @@
 /** The commands that create, change and drop indexes and their aliases. They change only the catalog's row. */
 
 import { OUT_OF_MEMORY } from "../../../platform/errors.ts";
-import {
-  createWords,
-  definingCalls,
-  type Definition,
-  isIndexable,
-  newerOptionWords,
-  parseAlter,
-  parseCreate,
-} from "../../search/engine.ts";
-import { notUpgraded, Refusal } from "../../context.ts";
+import { createWords, type Definition, isIndexable, parseAlter, parseCreate } from "../../search/engine.ts";
+import { Refusal } from "../../context.ts";
 import type { Steps } from "../../steps.ts";
 import { deleteKey } from "../access.ts";
 import type { Args } from "../../protocol/args.ts";
@@ -36,19 +28,6 @@ function checkRight(session: Session, args: Args, entry: CatalogEntry): void {
   );
 }
 
-/** Makes the catalog's entry for a definition. Throws if some node of the cluster would misread it. */
-function entryOf({ limits }: Session, given: Definition, aliases: readonly string[]): CatalogEntry {
-  const definition = limits.features.searchOptions ? given : { ...given, hints: [] };
-  if (!limits.features.optionLikeFields && definingCalls(definition).length > 1) {
-    throw notUpgraded("a field that is named like an option");
-  }
-  const [newer] = newerOptionWords(definition);
-  if (!limits.features.searchOptions && newer !== undefined) {
-    throw notUpgraded(`the option ${newer} of FT.CREATE`);
-  }
-  return new CatalogEntry(createWords(definition), aliases);
-}
-
 /**
  * Throws if the node has no memory for the index. A replay is never refused, since the followed Redis has created the
  * index already.
@@ -69,12 +48,11 @@ function openIndex(session: Session, args: Args, command: "alter" | "drop") {
 }
 
 function create(session: Session, args: Args): Reply {
-  if (!session.limits.features.search) throw notUpgraded("FT.CREATE");
   if (session.db !== 0) throw new CommandError("Cannot create index on db != 0");
   const catalog = readCatalog(session);
   if (findIndex(catalog, args[1]!) !== undefined) throw new CommandError("Index already exists");
   const definition = parseCreate(args.slice(1));
-  const entry = entryOf(session, definition, []);
+  const entry = new CatalogEntry(createWords(definition), []);
   checkRight(session, args, entry);
   checkMemory(session, definition);
   writeCatalog(session, [...catalog, entry]);
@@ -85,7 +63,7 @@ function alter(session: Session, args: Args): Reply {
   const { catalog, entry } = openIndex(session, args, "alter");
   const definition = parseAlter(entry.definition, args.slice(2));
   checkMemory(session, definition);
-  const altered = entryOf(session, definition, entry.aliases);
+  const altered = new CatalogEntry(createWords(definition), entry.aliases);
   writeCatalog(session, catalog.with(catalog.indexOf(entry), altered));
   return OK;
 }

@@ -1,7 +1,7 @@
 /**
  * What a front end asks the owners about an index, and their answers. Both travel as JSON in `Databases.Search`, between
  * releases too. So all members are declared here, apart from the engine's types: none may change its name or meaning, and
- * a new one must be optional. `tests/unit/search/wire_test.ts` replays the messages of earlier releases.
+ * a new one must be optional. `tests/unit/search/wire_test.ts` replays the messages of the previous release.
  */
 
 import type { ChunkedList, Language } from "../../search/engine.ts";
@@ -11,7 +11,6 @@ import type { Args } from "../../protocol/args.ts";
 export const ANSWER_BYTES_MAX = 128 << 20;
 
 export interface Query {
-  /** Release 0.7 would take `tagvals` for `aggregate`, so that is sent only with the feature `tagValues`. */
   readonly kind: "search" | "aggregate" | "tagvals";
   /** The command's arguments after the index's name. */
   readonly args: Args;
@@ -59,7 +58,7 @@ interface ExecuteTask {
   readonly query: Query;
   /** The counts of all slots together, if there are several and the query needs them. */
   readonly statistics?: Terms | undefined;
-  /** Without it, and in release 0.7, a slot loads the documents of all its hits. */
+  /** Without it, a slot loads the documents of all its hits. */
   readonly loading?: Loading | undefined;
 }
 
@@ -94,7 +93,7 @@ interface Statistics {
   readonly terms: number;
   readonly bytes: number;
   readonly vectorBytes: number;
-  /** The share of the build that is done, while the index is being built. Release 0.7 sends none. */
+  /** The share of the build that is done, while the index is being built. */
   readonly indexedShare?: number | undefined;
   /** The open cursors of the node, in its first part, if it has any. */
   readonly cursors?: { readonly ofIndex: number; readonly all: number } | undefined;
@@ -104,7 +103,7 @@ interface Statistics {
 interface Matched {
   readonly language: Language;
   readonly words: readonly string[];
-  /** Stems as release 0.8 finds them. Where later releases find others, they send the document's words instead. */
+  /** Empty for Dutch, whose stems travel as the document's words: see `travelsAsWords`. */
   readonly stems: readonly string[];
   /** Those of `words` that stand for such stems. */
   readonly inflected?: readonly string[] | undefined;

@@ -34,8 +34,6 @@ const NO_ROWS: ReadonlyMap<string, Row> = new Map();
 /** The parts among which the documents of an index are divided, such as its slots. */
 export interface IndexParts {
   readonly count: number;
-  /** Whether all parts know the phase `load`. */
-  readonly canLoadLater: boolean;
   /** Gives the task to all parts, and returns their results. */
   ask<T extends QueryTask>(task: T): Steps<readonly Results[T["phase"]][]>;
 }
@@ -102,10 +100,9 @@ export class Rounds {
     }
   }
 
-  #firstLoading({ offset, count }: Listing): Loading | undefined {
+  #firstLoading({ offset, count }: Listing): Loading {
     const { parts } = this;
     if (parts.count === 1) return { of: "page" };
-    if (!parts.canLoadLater) return undefined;
     // A part with no more than its share of the first page loads at once, so that a lookup takes a single round.
     return { of: "few", count: offset === 0 ? Math.ceil(count / parts.count) : 0 };
   }

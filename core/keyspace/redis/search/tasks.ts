@@ -58,7 +58,7 @@ export function* loadRows(
 /** Lets a query ask parts that are in this process. The source of the last one must give the documents of all. */
 export function atHand(fuel: Fuel, parts: readonly IndexPart[], plan: Plan): IndexParts {
   const ask = (task: QueryTask) => askAll(fuel, parts, plan, task);
-  return { count: parts.length, canLoadLater: true, ask: ask as IndexParts["ask"] };
+  return { count: parts.length, ask: ask as IndexParts["ask"] };
 }
 
 function* askAll(

@@ -306,9 +306,8 @@ export class Group {
    * Builds the group's index of pending entries by time, unless it has one. Returns whether that has changed the
    * stream.
    */
-  *orderByTime(command: string): Steps<boolean> {
+  *orderByTime(): Steps<boolean> {
     if (this.isOrderedByTime) return false;
-    this.stream.checkExtensible(command);
     const all = yield* collected(this.pendingRange());
     this.isOrderedByTime = true;
     for (const pending of all) yield this.setPending(pending);

@@ -77,7 +77,7 @@ function* xnack(session: Session, args: Args): Steps<Reply> {
     yield;
     const pending = group.pending(id);
     if (pending === undefined && !(options.isForced && stream.entries.get(id) !== undefined)) continue;
-    yield* group.orderByTime("XNACK");
+    yield* group.orderByTime();
     const deliveries = options.deliveries ?? countAfter(pending?.deliveries ?? 0n);
     group.setPending({ id, consumer: NOBODY, deliveredMs: 0, deliveries });
     released++;
@@ -223,7 +223,7 @@ function* xautoclaim(session: Session, args: Args): Steps<Reply> {
   const stream = new Stream(session, args[1]!);
   const group = requireGroup(stream, args[2]!);
   const claim = Object.assign(new Claim(group, args[3]!, idleMsMin), { isJustId });
-  const allowance = new Allowance(session, args[3]!);
+  const allowance = new Allowance(args[3]!);
   const chosen: [Pending, string | undefined][] = [];
   let cursor = ID_MIN;
   let looks = count * LOOKS_PER_CLAIM;

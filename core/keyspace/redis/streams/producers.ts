@@ -72,10 +72,9 @@ export class Producers {
 
   /**
    * Throws unless the stream can remember a message of XADD IDMP: the producer's ID and the idempotent ID must not be
-   * too long, and no server too old.
+   * too long.
    */
   check(producer: string, iid: string): void {
-    this.stream.checkExtensible("a producer of a stream");
     this.stream.checkName("the producer's ID", producer);
     this.stream.checkName("the idempotent ID", iid);
   }
@@ -106,7 +105,6 @@ export class Producers {
    */
   setWindow(window: Window): void {
     const { index } = this.stream;
-    this.stream.checkExtensible("XCFGSET");
     index.deleteRange(index.rankOf(PREFIX), index.count);
     this.window = window;
     this.store();

@@ -176,7 +176,7 @@ function* xreadgroup(session: Session, args: Args): Steps<Reply | Blocked> {
       after: parseGroupId(text),
     }
   ));
-  const allowance = new Allowance(session, consumerName);
+  const allowance = new Allowance(consumerName);
   const delivery: Delivery = { count, isNoAck, idleMsMin, consumerName, allowance, dueInMs: undefined };
   const found: (Reply[] | undefined)[] = [];
   const hasRepeats = keys.length > 1 && new Set(keys).size < keys.length;
@@ -252,7 +252,7 @@ function* claimIdle(group: Group, delivery: Delivery, idleMsMin: number): Steps<
  */
 function* deliverUnread(group: Group, delivery: Delivery): Steps<Reply[] | undefined> {
   const { count, consumerName, idleMsMin } = delivery;
-  const isReordered = idleMsMin !== undefined && (yield* group.orderByTime("XREADGROUP CLAIM"));
+  const isReordered = idleMsMin !== undefined && (yield* group.orderByTime());
   const claimed = idleMsMin === undefined ? [] : yield* claimIdle(group, delivery, idleMsMin);
   const hasNews = group.lastId < group.stream.lastId;
   const entries = hasNews ? yield* deliverNew(group, delivery, count - claimed.length) : [];

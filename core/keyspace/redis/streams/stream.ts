@@ -1,6 +1,6 @@
 /** A stream: a collection whose tree maps IDs to fields, with counters in its header. Its index has the groups. */
 
-import { notUpgraded, Refusal } from "../../context.ts";
+import { Refusal } from "../../context.ts";
 import { RowType } from "../../rows.ts";
 import type { Steps } from "../../steps.ts";
 import type { Entry } from "../../tree/page.ts";
@@ -108,14 +108,6 @@ export class Stream {
     if (length > limit) {
       throw new Refusal("too-large", `${what} has ${length} bytes, over the limit of ${limit}`);
     }
-  }
-
-  /**
-   * Throws if the cluster has servers too old to maintain newer stream features, such as idempotent producers. `what`
-   * names the feature in the error.
-   */
-  checkExtensible(what: string): void {
-    if (!this.session.limits.features.streamExtensions) throw notUpgraded(what);
   }
 
   /** Writes the changes, and sends these keyspace notifications. */

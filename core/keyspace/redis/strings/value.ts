@@ -1,7 +1,6 @@
 /** The value of a string key, whether it is flat, in the key's row, or paged. */
 
 import { bytesFromBinary, writeBinary } from "../../../platform/bytes.ts";
-import { Refusal } from "../../context.ts";
 import { encodedValue, type Value } from "../../drafts.ts";
 import { isString, type Row, RowType } from "../../rows.ts";
 import { chunkBytesOf, flatBytesMax, type PagingCause, rewrittenBytesMax } from "../../thresholds.ts";
@@ -61,7 +60,7 @@ export function overwriteString(
 }
 
 function isStoredFlat({ limits: { pieceBytes, valueBytesMax } }: Session, length: number): boolean {
-  return pieceBytes === undefined || length <= Math.min(valueBytesMax, flatBytesMax(pieceBytes));
+  return length <= Math.min(valueBytesMax, flatBytesMax(pieceBytes));
 }
 
 /** Stores the new value of a key that is a string or absent. Its TTL stays. */
@@ -76,7 +75,7 @@ export function updateString(session: Session, key: string, value: Uint8Array): 
 export function storeExpiry(session: Session, key: string, row: Row<Value>, expiresAtMs: number): void {
   const { pieceBytes, isShortOfSpace } = session.limits;
   const isLong = row.type === RowType.String &&
-    row.value.byteLength > rewrittenBytesMax(pieceBytes ?? Infinity);
+    row.value.byteLength > rewrittenBytesMax(pieceBytes);
   // Pages take a little more space, and setting TTLs must stay possible when there is none.
   if (isLong && row.expiresAtMs !== 0 && !isShortOfSpace) {
     newPaged(session, key, encodedValue(row.value), expiresAtMs, "ttl").stored.save();
@@ -102,7 +101,7 @@ function newPaged(
 ): Paged {
   session.spend(data.length >> 8);
   const stored = new StoredCollection(session, key, RowType.PagedString, undefined, expiresAtMs);
-  const string = new PagedString(stored, chunkBytesOf(session.limits.pieceBytes!, cause));
+  const string = new PagedString(stored, chunkBytesOf(session.limits.pieceBytes, cause));
   string.write(0, data);
   return { stored, string };
 }
@@ -160,10 +159,10 @@ export class StringValue {
     const { session, key, row } = this;
     const length = Math.max(this.length, at + data.length);
     session.spend(data.length >> 8);
-    const isShort = data.length <= chunkBytesOf(session.limits.pieceBytes ?? Infinity, "short-write");
+    const isShort = data.length <= chunkBytesOf(session.limits.pieceBytes, "short-write");
     const cause = isShort ? "short-write" : "long-write";
     const isPagedAnew = this.#paged === undefined
-      ? !this.#staysFlat(length)
+      ? length > rewrittenBytesMax(session.limits.pieceBytes)
       : this.#hasLargerChunks(cause) && !session.limits.isShortOfSpace;
     if (isPagedAnew) this.#paged = newPaged(session, key, this.read(), row?.expiresAtMs ?? 0, cause);
     if (this.#paged !== undefined) return this.#paged.string.write(at, data);
@@ -194,19 +193,9 @@ export class StringValue {
 
   /** Whether the string's chunks are too large for this kind of write, and it is short enough to be paged anew. */
   #hasLargerChunks(cause: PagingCause): boolean {
-    const { pieceBytes = Infinity } = this.session.limits;
+    const { pieceBytes } = this.session.limits;
     const chunkBytes = this.#paged?.string.chunkBytes ?? 0;
     return chunkBytes > chunkBytesOf(pieceBytes, cause) && this.length <= flatBytesMax(pieceBytes);
-  }
-
-  #staysFlat(length: number): boolean {
-    const { pieceBytes, valueBytesMax } = this.session.limits;
-    if (pieceBytes !== undefined) return length <= rewrittenBytesMax(pieceBytes);
-    if (length <= valueBytesMax) return true;
-    throw new Refusal(
-      "too-large",
-      `string exceeds maximum allowed size (valueBytesMax, ${valueBytesMax} bytes)`,
-    );
   }
 }
 

@@ -13,7 +13,7 @@ import { WordReader } from "../index/word_reader.ts";
 import type { Language } from "../language_names.ts";
 import { HIGHLIGHT_BYTES_MAX } from "../limits.ts";
 import type { PackedRow } from "../results/rows.ts";
-import { sharedStemOf, stemFuelOf, STEMMED_BYTES_MIN } from "../stems.ts";
+import { stemFuelOf, STEMMED_BYTES_MIN, stemOf } from "../stems.ts";
 import { type Fuel, refuse, shown, type Words } from "../words.ts";
 import type { Column } from "./columns.ts";
 
@@ -31,7 +31,6 @@ interface Tags {
 export interface MatchedTerms {
   readonly language: Language;
   readonly words: readonly string[];
-  /** The stems, as `sharedStemOf` finds them. */
   readonly stems: readonly string[];
   /** Those of `words` that have matched only by a stem that is not among `stems`. */
   readonly inflected?: readonly string[] | undefined;
@@ -151,7 +150,7 @@ export class Highlighter {
       if (words.has(word)) return true;
       if (stems.size === 0 || word.length < STEMMED_BYTES_MIN || stopWords.has(word)) return false;
       this.fuel.spend(stemFuelOf(matched.language));
-      const stem = sharedStemOf(word, matched.language);
+      const stem = stemOf(word, matched.language);
       return stem !== word && stems.has(stem);
     };
   }

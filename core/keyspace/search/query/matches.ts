@@ -4,7 +4,7 @@ import { LargeMap } from "../../../platform/large_map.ts";
 import type { Steps } from "../../steps.ts";
 import type { Field } from "../definition.ts";
 import type { Document } from "../documents.ts";
-import { hasChangedStems, stemFuelOf, STEMMED_BYTES_MIN, stemOf } from "../stems.ts";
+import { stemFuelOf, STEMMED_BYTES_MIN, stemOf, travelsAsWords } from "../stems.ts";
 import { unpackedNumber, type Value } from "../values.ts";
 import type { Binding } from "./binding.ts";
 import { type Column, readColumns, readWhole, type Row } from "./columns.ts";
@@ -73,10 +73,9 @@ export class Matches {
       if (postings === tables.stems) stems.add(postings.terms.texts.get(term));
     });
     const language = tables.languageOf(document);
-    if (stems.size === 0 || !hasChangedStems(language)) {
+    if (stems.size === 0 || !travelsAsWords(language)) {
       return { language, words: [...words], stems: [...stems] };
     }
-    // The reply may be made by a server with another stemmer, so it gets the words instead of their stems.
     const inflected = (yield* this.#wordsWith(document, stems)).filter((word) => !words.has(word));
     return { language, words: [...words, ...inflected], stems: [], inflected };
   }

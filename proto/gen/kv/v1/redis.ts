@@ -228,10 +228,6 @@ export interface RedisUnit {
   isNoTouch?:
     | boolean
     | undefined;
-  /** It is a part of FLUSHDB or FLUSHALL, and so sends no `del` notifications. */
-  isFlush?:
-    | boolean
-    | undefined;
   /** If it is alone in its batch, it may run in slices for seconds. */
   isLong?: boolean | undefined;
   replay?:
@@ -1695,7 +1691,6 @@ function createBaseRedisUnit(): RedisUnit {
     awaited: undefined,
     tracking: undefined,
     isNoTouch: undefined,
-    isFlush: undefined,
     isLong: undefined,
     replay: undefined,
     relayed: undefined,
@@ -1750,9 +1745,6 @@ export const RedisUnit = {
     }
     if (message.isNoTouch !== undefined) {
       writer.uint32(168).bool(message.isNoTouch);
-    }
-    if (message.isFlush !== undefined) {
-      writer.uint32(248).bool(message.isFlush);
     }
     if (message.isLong !== undefined) {
       writer.uint32(88).bool(message.isLong);
@@ -1890,13 +1882,6 @@ export const RedisUnit = {
           }
 
           message.isNoTouch = reader.bool();
-          continue;
-        case 31:
-          if (tag !== 248) {
-            break;
-          }
-
-          message.isFlush = reader.bool();
           continue;
         case 11:
           if (tag !== 88) {

@@ -43,7 +43,12 @@ Deno.test("Bloom commands reply as RedisBloom does, and set the same bits", () =
 
 Deno.test("the buffered bit array equals a plain one, while it grows through all numbers of levels", () =>
   fuzz(6, (random) => {
-    const collection = new Collection({ read: () => undefined, spend: () => {}, random: () => 0 }, undefined);
+    const collection = new Collection({
+      read: () => undefined,
+      spend: () => {},
+      random: () => 0,
+      pieceBytes: Infinity,
+    }, undefined);
     const array = new BitArray(collection, () => {}, 8, "");
     const model = new Set<number>();
     for (const length of [8, 1500, 60_000, 1_400_000, 50_000_000, 2 ** 32]) {
