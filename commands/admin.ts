@@ -65,8 +65,8 @@ const actionFlags: readonly Flag[] = [
     "force-owner: assert that the owner's process has exited, so that kv does not ask it",
   ),
   flag("accept-empty", "force-owner: if the node has no data of a slot, the slot starts empty"),
-  flag("alone", "recover: the survivor becomes a lone server"),
-  flag("dir DIR", "recover: the --dir of a stopped kv server, which becomes a lone server"),
+  flag("alone", "recover: the survivor becomes a standalone server"),
+  flag("dir DIR", "recover: the --dir of a stopped kv server, which becomes a standalone server"),
   flag("absent", "bring-back: also write keys that do not exist now"),
   flag("yes", "keep-only, rebalance, force-owner, salvage, bring-back, accept-ring, recover: do not ask"),
   flag(
@@ -122,7 +122,7 @@ After data loss or corruption; kv status says which command helps:
   recover NODE   if most machines of kv server --peers have lost their data for good: goes on with
                  the data of NODE and of the others that answer. Writes that they lack are lost.
                  With --dir DIR instead of NODE, it opens one machine's stopped directory, or a
-                 snapshot of its volume, for a lone server
+                 snapshot of its volume, for a standalone server
 
 All but drain, switch-primary, can-stop, rotate-secret, require-tls and unseal show what they will
 do, and ask first.

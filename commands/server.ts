@@ -35,7 +35,7 @@ of them, and any one may fail. They need Java, and --tls with the directory that
     shardPortFlag,
     flag(
       "addr ADDR",
-      "of a lone server: the address for kv's own commands and client (default :9666 beside port 6379)",
+      "of a standalone server: the address for kv's own commands and client (default :9666 beside port 6379)",
       { isRare: true },
     ),
     flag(
@@ -61,7 +61,7 @@ of them, and any one may fail. They need Java, and --tls with the directory that
     flag("insecure", "allow connections between machines without TLS, and clients without a password"),
     flag(
       "open-own-ports",
-      "let kv's own ports and the console admit callers whom bind, port 0 or client certificates keep out",
+      "let the gRPC ports and the console admit callers whom bind, port 0 or client certificates keep out",
       { isRare: true },
     ),
     flag(

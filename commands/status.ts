@@ -38,10 +38,11 @@ A table follows, with a row for each machine of kv server, or else for each serv
 A cluster of shards has a second table, with the hash slots, the owner and the size of each shard.
 The first has at most 100 columns, and leaves out what does not fit. With --verbose each server gets a
 detailed line instead, and each data node a line for each follower, with its lag.
+The line "ring level" says which formats the cluster uses. The level rises when an upgrade has ended.
 
 With --output json it prints {"verdict": {"state", "problems": [{"state", "what", "todo", "slots",
-"kind", "commands"}], "notes"}, "forced"}, and then a document for each server. "forced" lists the
-latest times that an operator forced an owner on slots; it is absent if that never happened.`,
+"kind", "commands"}], "notes"}, "level", "forced"}, and then a document for each server. "forced" lists
+the latest times that an operator forced an owner on slots; it is absent if that never happened.`,
   examples: ["kv status", "kv status --verbose", "kv status --output json --addr :9666,:9667"],
   isShortLived: true,
   flags: [
@@ -66,6 +67,7 @@ latest times that an operator forced an owner on slots; it is absent if that nev
           : serverTable(status, width),
       );
       io.out(shardTable(status));
+      if (status.ring !== undefined) io.out(`ring level ${status.ring.level}\n`);
       io.out(fitting(health.notes.map((note) => `${note}\n`).join(""), columns));
     }
     return health.state === "unavailable" ? ExitCode.unavailable : ExitCode.done;
@@ -77,7 +79,7 @@ const PAUSE_SHOWN_MS = 100;
 
 /**
  * Formats a server for --verbose, as in `master 127.0.0.1:9666 active, up 12 s, ring 4, coordinator connected, kv
- * 0.4.0`, with a line for each follower.
+ * 0.9.0`, with a line for each follower.
  */
 function serverText(ring: Ring | undefined, server: ServerStatus): string {
   const { address, node, reply, error, sync } = server;

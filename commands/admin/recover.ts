@@ -104,7 +104,7 @@ function storeAt(dir: string): string {
 }
 
 /**
- * Turns a stopped machine's directory into that of a lone server. `dir` is the --dir of `kv server`, on the survivor's
+ * Turns a stopped machine's directory into that of a standalone server. `dir` is the --dir of `kv server`, on the survivor's
  * volume or a snapshot of it.
  */
 async function recoverStopped(context: Context, dir: string): Promise<number> {
@@ -113,14 +113,14 @@ async function recoverStopped(context: Context, dir: string): Promise<number> {
   files.checkNotDrained();
   if (!files.isMember()) {
     const what = existsSync(directory)
-      ? "is a lone server's, and needs no recovery"
+      ? "is a standalone server's, and needs no recovery"
       : "has no directory kv-server";
     throw new KvError("refused", `${dir} ${what}. Name the --dir of a machine that ran with --peers`);
   }
   const unlock = lockStopped(directory);
   try {
     checkRing(directory);
-    const outcome = `${dir} will become the directory of a lone server.`;
+    const outcome = `${dir} will become the directory of a standalone server.`;
     const explanation = [outcome, MAY_BE_STALE, AFTER_GOING_ALONE].join("\n");
     if (!await confirmed(context, explanation)) return ExitCode.notFound;
     files.markAlone(operatorName(context.flags));

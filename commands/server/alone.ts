@@ -1,4 +1,4 @@
-/** A lone server: the embedded coordinator, and kv's own ports on loopback unless it has been a member. */
+/** A standalone server: the embedded coordinator, and the gRPC ports on loopback unless it has been a member. */
 
 import { basename } from "node:path";
 import { portBeside } from "../../core/platform/server_ports.ts";
@@ -21,7 +21,7 @@ import { shellWord } from "../../core/platform/shell_word.ts";
 import { isFree } from "../../core/rpc/port_trial.ts";
 
 /**
- * A lone server's node listens at a predictable port if its Redis port is among this many from 6379 on. Otherwise the
+ * A standalone server's node listens at a predictable port if its Redis port is among this many from 6379 on. Otherwise the
  * node takes any free port.
  */
 const USUAL_PORTS = 100;
@@ -31,7 +31,7 @@ const USUAL_PORTS = 100;
  *
  * @throws KvError or UsageError if the directory or the flags are those of a machine with peers
  */
-export function loneMachine(plan: ServerContext): Machine {
+export function standaloneMachine(plan: ServerContext): Machine {
   const { config, typed, directory } = plan;
   refuseTyped(typed, ["advertise"], (flag) => `${flag} needs --peers`);
   const files = new MemberFiles(systemDisk, directory);
@@ -57,7 +57,7 @@ export function loneMachine(plan: ServerContext): Machine {
     async coordinate(started) {
       if (recoveredBy !== undefined) {
         if (former !== undefined) files.saveFormerMember(former);
-        await (await import("../../core/host/peers/last_member.ts")).becomeLoneServer(
+        await (await import("../../core/host/peers/last_member.ts")).becomeStandalone(
           plan,
           address,
           recoveredBy,
@@ -80,8 +80,8 @@ export function loneMachine(plan: ServerContext): Machine {
 }
 
 /**
- * Returns the address that the machine had as a member, at its first start alone. A member of release 0.4 has not saved
- * its address, and neither has one that lost `member.json`.
+ * Returns the address that the machine had as a member, at its first start alone. It is unknown if the
+ * directory has no `member.json`, because that was lost or the data is of 0.4.
  */
 function formerMemberOf(files: MemberFiles): FormerMember | undefined {
   const member = quietly(() => files.member());
@@ -96,7 +96,7 @@ function portsOf(plan: ServerContext, former: FormerMember | undefined): Pick<Ma
     const ports = formerPorts(plan, former.address);
     if (typeof ports !== "string") return ports;
     io.err(
-      `warning: kv's own port is no longer at ${former.address}, because ${ports}. So kv redis and tools on other ` +
+      `warning: the gRPC port is no longer at ${former.address}, because ${ports}. So kv redis and tools on other ` +
         "machines do not reach this server, and neither do the machines that it has left",
     );
   }

@@ -114,7 +114,7 @@ function overriddenBySettings(
 }
 
 /**
- * Creates the server's credentials. A lone server keeps its secret through restarts, unless it has shared that secret
+ * Creates the server's credentials. A standalone server keeps its secret through restarts, unless it has shared that secret
  * with other machines.
  */
 function credentialsOf(

@@ -34,7 +34,7 @@ function canBeReadAgain(file: string | undefined): boolean {
 
 /**
  * Whether the server would be killed when this process ends: it is the first one of a container, or runs under kv's own
- * unit. Up to release 0.6, that unit has no `--foreground`.
+ * unit, whose installed copy may lack `--foreground`.
  */
 function isMainProcess(): boolean {
   const groups = quietly(() => Deno.readTextFileSync("/proc/self/cgroup")) ?? "";

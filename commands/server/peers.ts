@@ -40,7 +40,7 @@ export function peerMachine(plan: ServerContext): Machine {
   refuseTyped(
     typed,
     ["addr"],
-    (flag) => `${flag} is for a lone server: here all ports follow from --bind and --port`,
+    (flag) => `${flag} is for a standalone server: here all ports follow from --bind and --port`,
   );
   const peers = peersOf(plan);
   const { host, port } = splitAddress(peers.self);

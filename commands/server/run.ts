@@ -2,7 +2,7 @@
 
 import { resolve } from "node:path";
 import { hostBytes } from "../../core/platform/memory/container.ts";
-import { loneMachine } from "./alone.ts";
+import { standaloneMachine } from "./alone.ts";
 import { announcedAddress, clusterEndpoint, dataEndpoint } from "../../core/host/server/announcement.ts";
 import { lastEditOf } from "../../core/host/conf/conf.ts";
 import { noteKnown } from "../../core/host/server/known_files.ts";
@@ -58,7 +58,9 @@ export async function runServer(context: Context): Promise<number> {
   checkSafeguards(plan);
   const users = new UserFiles(plan, nextPasswordFile(plan));
   if (isDaemon(plan)) return await startDaemon(plan);
-  const machine = hasPeers(plan.typed) ? (await import("./peers.ts")).peerMachine(plan) : loneMachine(plan);
+  const machine = hasPeers(plan.typed)
+    ? (await import("./peers.ts")).peerMachine(plan)
+    : standaloneMachine(plan);
   const ownPorts = new OwnPorts(plan, machine, users.restrictsDefault);
   const shutdown = Promise.withResolvers<void>();
   const node = (): DataNode => known(server.node, "the node of a server that serves");

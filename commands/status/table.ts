@@ -122,7 +122,7 @@ export function roleOf(ring: Ring | undefined, { address, node, standby, reply }
   return isMember ? startedRoleOf(ring, address, node) : reply?.role ?? "master";
 }
 
-/** The data node for which a standby stands in. A ring below level 7 does not have its address. */
+/** The data node for which a standby stands in. A stored ring may lack its address. */
 export function replacedBy({ node }: ServerStatus): string | undefined {
   return node?.standIn ? node.standsInFor ?? `label ${node.label}` : undefined;
 }

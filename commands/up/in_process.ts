@@ -69,7 +69,7 @@ export async function startInProcess(
 }
 
 /**
- * Returns credentials by which the Redis port's password guards the servers' own ports too. Undefined without a
+ * Returns credentials by which the Redis port's password guards the servers' gRPC ports too. Undefined without a
  * password, and with TLS, where they ask for a login in any case.
  */
 function credentialsOf({ config }: Plan): Credentials | undefined {

@@ -13,9 +13,6 @@ export const EMPTY_CATEGORIES = words(
   "array timeseries cuckoo cms topk tdigest vectorset ratelimit",
 );
 
-/** The ACL categories that version 0.4 of kv refuses in a rule. */
-export const NEWER_CATEGORIES = ["json", "bloom", "search", ...EMPTY_CATEGORIES];
-
 /** The fields of a command that determine its ACL categories. */
 export type Categorized = Pick<CommandSpec, "name" | "flags" | "group">;
 
@@ -57,7 +54,7 @@ const EXCEPTIONS = byCommand({
 
 /**
  * The categories that commands of search have in Redis, where these are fewer than in kv. A command is allowed if the rules
- * allow it by either set. So rules from Redis give no less than there, and those of earlier releases no less than then.
+ * allow it by either set. So rules from Redis give no less than there, and stored rules keep the rights that they gave.
  */
 export const CATEGORIES_IN_REDIS = byCommand({
   "search": "ft.create ft.alter ft.aliasadd ft.aliasupdate ft.aliasdel ft.info",

@@ -5,7 +5,7 @@ import { KvError } from "../platform/errors.ts";
 import { DEFAULT_USER } from "../platform/password.ts";
 import type { Caller } from "../platform/ports.ts";
 import type { ChangeUserRequest } from "../../proto/gen/kv/v1/admin.ts";
-import type { IdentifyRequest, Identity } from "../../proto/gen/kv/v1/kv.ts";
+import type { Identity } from "../../proto/gen/kv/v1/kv.ts";
 import type { User } from "../../proto/gen/kv/v1/ring.ts";
 
 const SETTING = ["acl|setuser", "acl|load"];
@@ -30,21 +30,11 @@ export function usersShownTo(caller: Caller, users: readonly User[]): User[] {
   return mayRunAny(caller, ["acl|users", "acl|dryrun", "acl|deluser"]) ? users.map(withoutHashes) : [];
 }
 
-/**
- * Tells a caller which user it is, and which rights it has.
- *
- * @throws KvError `forbidden` if the user has ACL rules that the asking front end would ignore. A front end of 0.3 then
- * refuses the login, and ends the user's connections
- */
-export function identify(caller: Caller, { knowsAcl }: IdentifyRequest, ringVersion: number): Identity {
+/** Tells a caller which user it is, and which rights it has. */
+export function identify(caller: Caller, ringVersion: number): Identity {
   const { name, isAdmin } = caller;
   const user = caller instanceof UserRights ? caller.user : undefined;
-  if (knowsAcl) return { user: name, admin: isAdmin, rights: user && withoutHashes(user), ringVersion };
-  if (isAdmin || user?.acl === undefined) return { user: name, admin: isAdmin };
-  throw new KvError(
-    "forbidden",
-    `the user ${name} has ACL rules, which this version of kv ignores: upgrade it`,
-  );
+  return { user: name, admin: isAdmin, rights: user && withoutHashes(user), ringVersion };
 }
 
 /**

@@ -5,7 +5,6 @@ import { KvError } from "../platform/errors.ts";
 import { Acl } from "./rules.ts";
 import { digestsOf } from "./superseded.ts";
 import { DEFAULT_USER } from "../platform/password.ts";
-import { supports } from "../ring/features.ts";
 import {
   historyOf,
   type LoginEvents,
@@ -29,7 +28,6 @@ export function withLoginChange(
   request: ChangeUserRequest,
   nowMs: number,
 ): Ring | string | KvError {
-  if (!supports(ring, "loginHistory")) return withLogins(ring, request);
   const { file, passwords: { configured, restored } = {} } = request;
   const { version } = historyOf(ring);
   if ((file?.historyVersion ?? version) !== version) {
@@ -42,10 +40,9 @@ export function withLoginChange(
   const names = new Set(after.users?.map(({ name }) => name));
   const isByCommand = file === undefined && configured === undefined;
   const former = [...validHashes(ring), ...unrememberedRevocation(after, configured) ?? []];
-  const hasTimes = supports(ring, "changeTimes");
-  const time = isByCommand && hasTimes ? { atMs: Math.floor(nowMs) } : {};
+  const time = isByCommand ? { atMs: Math.floor(nowMs) } : {};
   return remembering(after, {
-    ...hasTimes ? userEventsOf(ring, after, request, Math.floor(nowMs)) : untimedEventsOf(request),
+    ...userEventsOf(ring, after, request, Math.floor(nowMs)),
     removed: (ring.users ?? []).map(({ name }) => name).filter((name) => !names.has(name)),
     revoked: [...new Set(former)].map((hash) => ({ hash, isByCommand, ...time })),
     valid: validHashes(after),
@@ -53,18 +50,6 @@ export function withLoginChange(
 }
 
 type UserEvents = Pick<LoginEvents, "changed" | "superseded" | "granted">;
-
-/**
- * Returns what the login history records of a request while servers of release 0.6 must understand the ring: only the
- * `user` lines taken from a file, without times or revoked rights.
- */
-function untimedEventsOf({ file }: ChangeUserRequest): UserEvents {
-  return {
-    changed: (file?.lines ?? []).map(({ name, line }) => ({ name, line })),
-    superseded: [],
-    granted: [],
-  };
-}
 
 /**
  * Returns what the login history records of a request: when each user changed, and which logins and rights a command
@@ -111,7 +96,7 @@ export function unrememberedRevocation(
   configured: ConfiguredPassword | undefined,
 ): [string] | undefined {
   const hash = configured?.password?.hash;
-  if (hash === undefined || !supports(ring, "loginHistory") || !historyOf(ring).isPartial) return undefined;
+  if (hash === undefined || !historyOf(ring).isPartial) return undefined;
   return validHashes(ring).has(hash) || revocationOf(ring, hash) !== undefined ? undefined : [hash];
 }
 

@@ -6,10 +6,9 @@
  */
 
 import { Acl, OPEN_DEFAULT } from "./rules.ts";
-import { editing, forOlderServers, withUserChange } from "./users.ts";
+import { editing, withUserChange } from "./users.ts";
 import { known } from "../platform/assert.ts";
 import { DEFAULT_USER, hashOfPassword, tokenHashOfPassword } from "../platform/password.ts";
-import { supports } from "../ring/features.ts";
 import { membersOf, type Ring } from "../ring/ring.ts";
 import type { ChangeUserRequest, ConfiguredPassword, UserEdit } from "../../proto/gen/kv/v1/admin.ts";
 import type { Password, User } from "../../proto/gen/kv/v1/ring.ts";
@@ -68,10 +67,10 @@ export function defaultUserOf(state: LoginState, own?: Password): User {
 }
 
 /**
- * The passwords that open kv's own port without TLS; undefined if it needs none. That port gives all rights, so it takes
+ * The passwords that open the gRPC port without TLS; undefined if it needs none. That port gives all rights, so it takes
  * only a requirepass while rules restrict the default user.
  */
-export function ownPortPasswords(state: LoginState, own?: Password): Password[] | undefined {
+export function grpcPortPasswords(state: LoginState, own?: Password): Password[] | undefined {
   const { passwords } = state;
   if (passwords === undefined) return own && [own];
   if (!passwords.isRequired && own === undefined) return undefined;
@@ -90,10 +89,6 @@ function isUnrestricted(user: User): boolean {
 export function withLogins(ring: Ring, request: ChangeUserRequest): Ring | string {
   const users = withUserChange(ring.users ?? [], keepingImplied(ring, request));
   if (typeof users === "string") return users;
-  if (!supports(ring, "passwords")) {
-    const older = forOlderServers(users);
-    return typeof older === "string" ? older : { ...ring, users: older };
-  }
   const { added = [], requirepass, configured } = request.passwords ?? {};
   const edited = afterEdits(ring, { ...ring, users }, editsOfDefault(request), added);
   if (requirepass !== undefined) return withRequirepass(edited, requirepass);

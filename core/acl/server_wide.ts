@@ -2,7 +2,8 @@
  * The commands of backup and monitoring tools. In Redis they show the whole server, whatever a user's key patterns
  * say. In kv they do so only if a rule has named them, since `+@all` must not open one tenant's data to another.
  *
- * Version 0.4 confined them in any case. So a user records which ones were named since, and an upgrade widens no rights.
+ * In users stored by 0.4, even a rule that names one is confined. So a user records which ones were named since, and
+ * an upgrade widens no rights.
  */
 
 import type { Acl } from "./rules.ts";

@@ -1,6 +1,5 @@
 /** Changes of the users. They are stored in the ring, so every server can check them locally. */
 
-import { NEWER_CATEGORIES } from "./categories.ts";
 import { isWord } from "./grants.ts";
 import { Right } from "./needs.ts";
 import { Acl, ADMIN_DENIALS, ALL_RIGHTS, RuleError, userWith } from "./rules.ts";
@@ -36,14 +35,6 @@ export function certificateNameFault(name: string): string | undefined {
 /** Whether a version of kv without ACL rules would misread the user. */
 export function needsAcl({ name, acl }: User): boolean {
   return acl !== undefined || !DNS_LABEL.test(name);
-}
-
-/** The users as version 0.4 can read them, or a string if it would refuse their rules. */
-export function forOlderServers(users: readonly User[]): User[] | string {
-  const words = users.flatMap(({ acl }) => acl?.rules ?? []).flatMap((rule) => rule.split(/[() ]/));
-  const newer = words.find((word) => /^[+-]@/.test(word) && NEWER_CATEGORIES.includes(word.slice(2)));
-  if (newer === undefined) return users.map(({ serverWide: _, ...user }) => user);
-  return `${newer} needs every server to run this version: finish the upgrade (see kv status)`;
 }
 
 /** Builds a request that applies the edits of users atomically. */

@@ -102,8 +102,6 @@ interface Users {
    * restricts that user.
    */
   readonly actingDefault: Callers | undefined;
-  /** Whether the default user needs no login, and may do everything. */
-  readonly isDefaultOpen: boolean;
 }
 
 /**
@@ -175,7 +173,6 @@ export class RingAccess implements Access {
       : { ...shown, token };
     const commands = COMMANDS[path];
     const isForRedis = service === "kv.v1.Redis" || (audience === "users" && commands !== undefined);
-    if (claims.isUnnamed && isForRedis) this.#checkDefaultIsOpen();
     if (claims.isMember && claims.actsAs === undefined) return MEMBER;
     if (audience === "anybody") return ANONYMOUS;
     if (hasTls && !claims.isMember && claims.user === undefined && !isVouchedFor) this.#checkBarrier();
@@ -201,18 +198,6 @@ export class RingAccess implements Access {
   get #known(): Users {
     if (this.#users !== undefined) return this.#users;
     throw new KvError("unavailable", "this server has no ring yet, so it cannot check users; try again");
-  }
-
-  /**
-   * Throws `forbidden` if ACL rules restrict the default user. A front end of release 0.3 ignores those rules, so
-   * without TLS it would give its clients all rights.
-   */
-  #checkDefaultIsOpen(): void {
-    if (this.#users?.isDefaultOpen ?? true) return;
-    throw new KvError(
-      "forbidden",
-      "the default user has ACL rules, which this version of kv ignores: upgrade it",
-    );
   }
 
   /**
@@ -327,7 +312,6 @@ export class RingAccess implements Access {
       actingDefault: stored === undefined || stored.admin
         ? undefined
         : Callers.of(withoutLogin({ ...stored, name: NAMELESS }), before?.actingDefault),
-      isDefaultOpen: stored === undefined || (stored.admin && new Acl(stored).accepts("")),
     };
   }
 }

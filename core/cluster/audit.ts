@@ -1,4 +1,4 @@
-/** Logs the calls at kv's own port that flush data, or change users, settings or members. */
+/** Logs the calls at the gRPC port that flush data, or change users, settings or members. */
 
 import type { RingKeeper } from "./rings.ts";
 import { logChange, shownRule } from "../platform/audit.ts";

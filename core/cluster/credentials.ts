@@ -1,9 +1,9 @@
-/** What a `kv server` shows to other machines, and whom it lets in at kv's own port and its HTTP port. */
+/** What a `kv server` shows to other machines, and whom it lets in at the gRPC port and its HTTP port. */
 
 import { RingKeeper } from "./rings.ts";
 import { NO_SECRET, Secrets } from "./secrets.ts";
 import { Logins } from "../acl/logins.ts";
-import { defaultUserOf, type LoginState, ownPortPasswords, passwordOf } from "../acl/passwords.ts";
+import { defaultUserOf, grpcPortPasswords, type LoginState, passwordOf } from "../acl/passwords.ts";
 import { Acl } from "../acl/rules.ts";
 import { binaryFromText } from "../platform/bytes.ts";
 import { hashOfToken } from "../tls/certificates.ts";
@@ -18,7 +18,6 @@ import {
 } from "../platform/password.ts";
 import type { TokenJudge } from "../platform/ports.ts";
 import type { Password } from "../../proto/gen/kv/v1/ring.ts";
-import { ASSUME_NEWEST, featuresOf } from "../ring/features.ts";
 
 /** What the Redis port asks of its clients, apart from the users and passwords in the ring. */
 export interface Restrictions {
@@ -51,8 +50,8 @@ export class Credentials implements TokenJudge {
   /** The newest ring of any part of the process. */
   readonly rings = new RingKeeper();
   readonly #passwordToken: string | undefined;
-  /** The passwords that kv's own port accepts, or undefined if it asks for none. */
-  #ownPortPasswords: readonly Password[] | undefined;
+  /** The passwords that the gRPC port accepts, or undefined if it asks for none. */
+  #grpcPortPasswords: readonly Password[] | undefined;
   /** What the Redis port lets a client without a login do, by the ring. */
   #anonymousRights: "all" | "some" | "none" = "all";
   #restrictions: Restrictions = { barrier: undefined, needsLogin: false };
@@ -65,7 +64,7 @@ export class Credentials implements TokenJudge {
   /**
    * Creates the credentials of a process that was started with this password.
    *
-   * @param firstSecret the secret of a lone server, which shares it with no other machine
+   * @param firstSecret the secret of a standalone server, which shares it with no other machine
    * @param invitation the cluster's secret, if the operator has given it to a machine that may have none yet
    */
   constructor(
@@ -78,7 +77,7 @@ export class Credentials implements TokenJudge {
     this.#passwordToken = tokenOfPassword(password);
     this.configured = password === undefined ? undefined : passwordOf(binaryFromText(password));
     this.secrets = new Secrets(firstSecret ?? this.#passwordToken ?? NO_SECRET);
-    this.#ownPortPasswords = ownPortPasswords({}, this.configured);
+    this.#grpcPortPasswords = grpcPortPasswords({}, this.configured);
     this.secrets.onChange(() => this.#changed.emit());
     this.rings.onRing((ring) => this.#adopt(ring));
   }
@@ -86,7 +85,7 @@ export class Credentials implements TokenJudge {
   /**
    * Returns the token with which this machine logs in at the other machines of `kv server --peers`. It lists the
    * cluster secrets that this machine has, and a value derived from the password, for peers that share none of them.
-   * Without a secret it is only that value, as in release 0.4.
+   * Without a secret it is only that value.
    */
   readonly token = (): string | undefined => {
     const words = new Set([
@@ -105,7 +104,7 @@ export class Credentials implements TokenJudge {
 
   /** Whether the cluster has a password, as far as this machine knows. */
   get hasPassword(): boolean {
-    return this.#ownPortPasswords !== undefined;
+    return this.#grpcPortPasswords !== undefined;
   }
 
   /**
@@ -139,15 +138,10 @@ export class Credentials implements TokenJudge {
 
   /**
    * Whether, with TLS, a user's token must come with a client certificate or a voucher: a front end's proof that its
-   * Redis port has admitted the client. That is not required while older front ends may run, which send no vouchers.
+   * Redis port has admitted the client.
    */
   get needsVoucher(): boolean {
-    return this.barrier !== undefined && this.#hasVouchers;
-  }
-
-  get #hasVouchers(): boolean {
-    // A server that has no ring yet must not admit more callers than one that has.
-    return this.hasTls && featuresOf(this.rings.ring ?? ASSUME_NEWEST).vouchers;
+    return this.hasTls && this.barrier !== undefined;
   }
 
   restrict(restrictions: Restrictions): void {
@@ -169,7 +163,7 @@ export class Credentials implements TokenJudge {
   }
 
   #acceptsPassword(words: readonly string[]): boolean {
-    const passwords = this.#ownPortPasswords;
+    const passwords = this.#grpcPortPasswords;
     if (passwords === undefined || this.secrets.all.includes(NO_SECRET)) return true;
     return words.map(hashOfToken).some((hash) => passwords.some(({ tokenHash }) => tokenHash === hash));
   }
@@ -183,11 +177,10 @@ export class Credentials implements TokenJudge {
    * machines share. It may if it can come from a machine that does not know the secret, as during founding.
    */
   #isExempt(purpose: Purpose): boolean {
-    // A lone server uses this service only to tell its former peers that they must not serve.
+    // A standalone server uses this service only to tell its former peers that they must not serve.
     if (this.#isAlone) return purpose === "peers";
-    if (!this.secrets.all.includes(NO_SECRET)) return false;
-    // The machines are founding their cluster, or some are of release 0.4.
-    return purpose !== "keys" || !featuresOf(this.rings.ring ?? ASSUME_NEWEST).passwords;
+    // Without a secret, the machines are founding their cluster.
+    return this.secrets.all.includes(NO_SECRET) && purpose !== "keys";
   }
 
   /**
@@ -195,7 +188,7 @@ export class Credentials implements TokenJudge {
    * add no rights.
    */
   vouchedFor(token: string): string {
-    const vouchers = this.#hasVouchers ? this.#derived(voucherOf) : [];
+    const vouchers = this.hasTls ? this.#derived(voucherOf) : [];
     return vouchers.length === 0 ? token : `^${vouchers.join(".")}^${token}`;
   }
 
@@ -227,7 +220,7 @@ export class Credentials implements TokenJudge {
    */
   admitsLogin(token: string): boolean {
     const hash = hashOfPassword(token);
-    if (this.#ownPortPasswords?.some((password) => password.hash === hash)) return true;
+    if (this.#grpcPortPasswords?.some((password) => password.hash === hash)) return true;
     if (token !== NO_SECRET && this.secrets.includes(token)) return true;
     const state = this.#state;
     this.#logins ??= new Logins(state.users ?? [], defaultUserOf(state, this.configured));
@@ -240,9 +233,9 @@ export class Credentials implements TokenJudge {
   }
 
   #adopt(state: LoginState): void {
-    const shown = () => JSON.stringify([this.#ownPortPasswords, this.#anonymousRights]);
+    const shown = () => JSON.stringify([this.#grpcPortPasswords, this.#anonymousRights]);
     const before = shown();
-    this.#ownPortPasswords = ownPortPasswords(state, this.configured);
+    this.#grpcPortPasswords = grpcPortPasswords(state, this.configured);
     const user = defaultUserOf(state);
     const { isOn, takesAnyPassword } = new Acl(user);
     this.#anonymousRights = !isOn || !takesAnyPassword ? "none" : user.admin ? "all" : "some";

@@ -4,9 +4,8 @@ import type { RingKeeper } from "./rings.ts";
 import { type ErrorCode, KvError, UnreachableError } from "../platform/errors.ts";
 import type { Call, Caller, Cancel, Method, Services, World } from "../platform/ports.ts";
 import { UNSERVED_WAIT_MS } from "../platform/timing.ts";
-import { ASSUME_NEWEST, featuresOf } from "../ring/features.ts";
 import { slotOfBytes } from "../ring/keys.ts";
-import { ownerAddress, type Ring, upgradeFirst } from "../ring/ring.ts";
+import { ownerAddress, type Ring } from "../ring/ring.ts";
 import { asKvError } from "../rpc/errors.ts";
 import { kv } from "../rpc/messages.ts";
 import type {
@@ -85,8 +84,6 @@ export function bindKeyCalls(services: Services, rings: RingKeeper, ports: Ports
   services.unary(kv.txn, (request, caller, call) => {
     const route = { key: keyOfTransaction(request), isWrite: request.writes.length > 0, call, caller };
     const allowed = checkedRights(request, caller);
-    // A server of an older release could not say why it lacks the call.
-    if (!featuresOf(rings.ring ?? ASSUME_NEWEST).transactions) throw upgradeFirst();
     return router.route(kv.txn, allowed, route, own?.txn.bind(own));
   });
 }

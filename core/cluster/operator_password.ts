@@ -1,4 +1,4 @@
-/** The file from which the operator takes the password for kv's own port. Only the server's user can read it. */
+/** The file from which the operator takes the password for the gRPC port. Only the server's user can read it. */
 
 import { bytesFromText } from "../platform/bytes.ts";
 import type { Disk } from "../platform/ports.ts";

@@ -137,11 +137,7 @@ export function bindRouting(
     if (rings.ring === undefined) throw new KvError("unavailable", "this server has not seen a ring yet");
     return rings.ring;
   };
-  services.unary(routing.getRing, ({ knowsShards }, caller) => {
-    const refusal = refusalOfOldClient(newest(), knowsShards);
-    if (refusal !== undefined) throw refusal;
-    return messageFor(caller, newest());
-  });
+  services.unary(routing.getRing, (_, caller) => messageFor(caller, newest()));
   services.stream(
     routing.watchRing,
     (outgoing, caller) => new RingWatch(rings, clock, outgoing, caller),
@@ -156,20 +152,9 @@ export function bindRouting(
     const owner = found && { ...found, label: Math.max(0, found.label), standIn, zone };
     return { hash, slot, epoch: entry.epoch, ringVersion: ring.version, owner };
   });
-  services.unary(routing.identify, (request, caller) => identify(caller, request, rings.version));
+  services.unary(routing.identify, (_, caller) => identify(caller, rings.version));
   services.unary(routing.ping, () => self.ping());
   services.unary(routing.status, (_, caller) => self.status(caller));
-}
-
-/**
- * The error for a client of 0.6 or earlier in a cluster of shards, whose ring it would call invalid. The code is
- * `forbidden`, because such a client then gives up at once, and passes the message on.
- */
-function refusalOfOldClient({ settings }: Ring, knowsShards: boolean | undefined): KvError | undefined {
-  if (settings.hash !== "crc16" || knowsShards === true) return undefined;
-  const problem =
-    `this cluster has ${settings.msn} shards, and this client is too old to find the shard of a key`;
-  return new KvError("forbidden", `${problem}: upgrade the client to kv 0.7 or later`);
 }
 
 /** The ring, with as much of the users as the caller may see. */
@@ -190,7 +175,6 @@ class RingWatch implements Incoming<WatchRingRequest> {
   readonly #stopHeartbeats: Cancel;
   #blocked = false;
   #waiting: Ring | undefined;
-  #knowsShards: boolean | undefined;
 
   constructor(
     private readonly rings: RingKeeper,
@@ -203,8 +187,7 @@ class RingWatch implements Incoming<WatchRingRequest> {
     });
   }
 
-  message({ aboveVersion, knowsShards }: WatchRingRequest): void {
-    this.#knowsShards = knowsShards;
+  message({ aboveVersion }: WatchRingRequest): void {
     this.#stop();
     this.#stop = this.rings.onRing((ring) => this.#send(ring));
     const { ring } = this.rings;
@@ -224,11 +207,7 @@ class RingWatch implements Incoming<WatchRingRequest> {
   }
 
   #send(ring: Ring): void {
-    const refusal = refusalOfOldClient(ring, this.#knowsShards);
-    if (refusal !== undefined) {
-      this.closed();
-      this.outgoing.cancel(refusal);
-    } else if (this.#blocked) this.#waiting = ring;
+    if (this.#blocked) this.#waiting = ring;
     else this.#blocked = !this.outgoing.send(messageFor(this.caller, ring));
   }
 }

@@ -30,10 +30,7 @@ export class Secrets {
   readonly #changed = new Listeners<[]>();
   readonly onChange = this.#changed.add;
 
-  /**
-   * Starts with the secret `first`, which applies until {@link adopt} is called. Release 0.4 uses a token derived from
-   * the password as its secret.
-   */
+  /** Starts with the secret `first`, which applies until {@link adopt} is called. */
   constructor(first: string) {
     this.#all = [first];
   }

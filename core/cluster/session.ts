@@ -34,7 +34,7 @@ export interface ServerOptions {
   readonly credentials?: Credentials | undefined;
   /** The stop of the process, if the server shares its limit with other parts. */
   readonly gracefulStop?: GracefulStop | undefined;
-  /** The highest ring level that the server announces. The simulation lowers it to stand for an older release. */
+  /** The highest ring level that the server announces. The simulation sets it to stage a rolling upgrade. */
   readonly level?: number | undefined;
 }
 

@@ -8,7 +8,6 @@ import { SECRET_BYTES, type Secrets } from "./secrets.ts";
 import { type Coordinator, hasFault, type Session } from "../coordination/coordinator.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import type { World } from "../platform/ports.ts";
-import { ASSUME_OLDEST, supports } from "../ring/features.ts";
 
 const POLL_MS = 1000;
 /** A former secret stays valid this long, so that every machine that reaches the coordinator has the new one. */
@@ -57,7 +56,7 @@ export class SharedSecret {
     const session = this.#session;
     const stored = session?.state === "connected" ? await session.get(this.#path) : undefined;
     if (session === undefined || stored === undefined) {
-      const why = "ZooKeeper is out of reach, or not all machines run this version";
+      const why = "ZooKeeper is out of reach, or the cluster has no secret yet";
       throw new KvError("refused", `the secret cannot change now: ${why}. See kv status`);
     }
     await session.set(this.#path, this.#newSecret(), stored.stat.version);
@@ -77,11 +76,11 @@ export class SharedSecret {
   }
 
   /**
-   * Creates the secret's znode if it is missing, and returns the secret. Returns undefined until all machines are
-   * upgraded, because version 0.4 accepts only its password's token.
+   * Creates the secret's znode if it is missing, and returns the secret. Returns undefined until this machine
+   * has a ring, because machines that are founding their cluster know each other only by the password.
    */
   async #create(session: Session): Promise<string | undefined> {
-    if (!supports(this.options.rings.ring ?? ASSUME_OLDEST, "passwords")) return undefined;
+    if (this.options.rings.ring === undefined) return undefined;
     try {
       await session.create(this.#path, this.#newSecret(), "persistent");
     } catch (error) {

@@ -54,9 +54,7 @@ export interface MachineFacts {
   readonly failovers?: "active" | "ready" | undefined;
 }
 
-/**
- * One server in the overview's tables. The optional fields are absent if it does not answer, or is of an older release.
- */
+/** One server in the overview's tables. The optional fields are absent if it does not answer. */
 export interface ServerRow extends MachineFacts {
   readonly name: string;
   readonly address: string;

@@ -45,7 +45,7 @@ export class Past {
       this.#layouts = new Layouts();
       this.#ring = undefined;
     }
-    // Servers of an older release remember nothing, and for the others this sighting is the later one.
+    // A server's own memory of this ring, if it arrives, has an earlier time than this sighting.
     if (ring.version !== this.#ring?.version) this.#layouts.add(layoutOf(ring, this.#ring, atMs), atMs);
     this.#ring = ring;
     this.#isMachines = areMachines(servers);

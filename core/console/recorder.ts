@@ -130,9 +130,8 @@ export class Recorder {
         layoutVersion = memory.layouts.at(-1)?.ringVersion ?? layoutVersion;
         hasMore = memory.hasMore;
       }
-    } catch (error) {
-      // A server of an older release refuses the call, and need not be asked again.
-      if (!(error instanceof KvError && error.code === "refused")) return before;
+    } catch {
+      return before;
     }
     return { incarnation, ringVersion, layoutVersion, uptimeMs };
   }

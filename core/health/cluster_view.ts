@@ -17,21 +17,23 @@ import {
 } from "../ring/ring.ts";
 import type { SlotStatus, StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
-/** The command that has started a cluster's nodes: `kv server` alone or with peers, `kv up`, or one for each process. */
-export type StartedAs = "lone" | "peers" | "up" | "processes";
+/** The `kind` in the status of a standalone server's launch. The word is part of the protocol. */
+const STANDALONE_LAUNCH = "lone";
 
-/**
- * Tells from the servers' replies how the cluster was started. Servers of version 0.4 do not say it, and count as
- * separate processes.
- */
+/** The command that has started a cluster's nodes: `kv server` alone or with peers, `kv up`, or one for each process. */
+export type StartedAs = "standalone" | "peers" | "up" | "processes";
+
+/** Tells from the servers' replies how the cluster was started. */
 export function startedAs(servers: readonly ServerStatus[]): StartedAs {
   const kinds = new Set(servers.map(({ reply }) => reply?.launch?.kind));
-  return (["peers", "lone", "up"] as const).find((kind) => kinds.has(kind)) ?? "processes";
+  if (kinds.has("peers")) return "peers";
+  if (kinds.has(STANDALONE_LAUNCH)) return "standalone";
+  return kinds.has("up") ? "up" : "processes";
 }
 
 /** Whether the servers are `kv server`. Its operator sees machines, each of which has a node and a master. */
 export function areMachines(servers: readonly ServerStatus[]): boolean {
-  return ["lone", "peers"].includes(startedAs(servers));
+  return ["standalone", "peers"].includes(startedAs(servers));
 }
 
 /** The ring, and the servers' status replies from about the same time. */

@@ -52,7 +52,7 @@ function finalExport({ ring: { finalExport } }: ClusterView): string[] {
  * them share a machine, nor the state of ZooKeeper.
  */
 function whatItSurvives(view: ClusterView): string[] {
-  if (view.startedAs === "lone") {
+  if (view.startedAs === "standalone") {
     return ["This server has the only replica. Its data survives a crash, but not the loss of its disk."];
   }
   if (!view.isMachines) return [];

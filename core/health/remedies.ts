@@ -24,7 +24,8 @@ export const ONLY_WITH_MASTER = "nothing for this server: it rejoins by itself o
 const REMEDIES: { readonly [Kind in StartedAs]: (view: ClusterView) => Remedies } = {
   processes: forProcesses,
   peers: forPeers,
-  lone: () => forOneProcess("kv server", "start it with --peers on three machines, as in kv help server"),
+  standalone: () =>
+    forOneProcess("kv server", "start it with --peers on three machines, as in kv help server"),
   up: () => forOneProcess("kv up", "start kv up again with a higher number after --standbys"),
 };
 
@@ -37,17 +38,17 @@ export function remediesFor(view: ClusterView): Remedies {
 }
 
 function forPods(view: ClusterView, pods: Pods): Remedies {
-  const isLone = view.startedAs === "lone";
-  const look = isLone ? pods.checkLog : pods.findDown;
-  const grow = pods.helm(`replicas=${isLone ? 3 : "N"}`);
+  const isStandalone = view.startedAs === "standalone";
+  const look = isStandalone ? pods.checkLog : pods.findDown;
+  const grow = pods.helm(`replicas=${isStandalone ? 3 : "N"}`);
   return {
-    startNode: isLone ? look : `wait a few seconds. If this lasts, ${look}`,
+    startNode: isStandalone ? look : `wait a few seconds. If this lasts, ${look}`,
     startMaster: look,
-    addReplica: isLone
+    addReplica: isStandalone
       ? `grow to three pods with ${grow}`
       : `${look}. If there are too few pods, run ${grow}`,
     revive: ({ address, ref }) =>
-      isLone ? look : pods.revive(address, view.hasActiveMaster && !mayHaveLastReplica(view, ref)),
+      isStandalone ? look : pods.revive(address, view.hasActiveMaster && !mayHaveLastReplica(view, ref)),
     reachCoordinator: look,
   };
 }

@@ -47,7 +47,7 @@ export function whyNoRing(servers: readonly ServerStatus[]): Cause {
   if (atWrongPort?.error !== undefined) {
     return {
       what: atWrongPort.error.message,
-      todo: "name the server's own port with --addr. A server prints its value for KV_ADDR when it starts",
+      todo: "name the server's gRPC port with --addr. A server prints its value for KV_ADDR when it starts",
     };
   }
   return {

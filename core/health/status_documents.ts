@@ -6,7 +6,8 @@ import { jsonField } from "../platform/text.ts";
 
 /** Returns the status as JSON documents: the verdict first, then one for each server. */
 export function statusDocuments({ ring, servers }: ClusterStatus): unknown[] {
-  return [{ verdict: healthOf(ring, servers), forced: ring?.forced }, ...servers.map(serverJson)];
+  const summary = { verdict: healthOf(ring, servers), level: ring?.level, forced: ring?.forced };
+  return [summary, ...servers.map(serverJson)];
 }
 
 /** One server's status as a JSON document. Its undefined fields are left out when it is serialized. */

@@ -159,7 +159,7 @@ function whyNoFailover(view: ClusterView, lost: readonly NodeRef[]): string[] {
   const hasOther = view.masters.some(({ address, reply }) =>
     reply !== undefined && !ownMasters.includes(address)
   );
-  return hasOther || view.startedAs === "lone" ? [] : ["no other machine is ready to run the failover"];
+  return hasOther || view.startedAs === "standalone" ? [] : ["no other machine is ready to run the failover"];
 }
 
 function whyVoteIsNeeded(view: ClusterView, lost: readonly Address[]): string[] {

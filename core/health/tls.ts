@@ -38,7 +38,7 @@ export function tlsNotes(view: ClusterView): string[] {
   return [`${what} Once all servers and all of kv's own clients have TLS, run ${end}.`];
 }
 
-/** Lists the servers in this mode. A machine goes by its node, and a server of 0.8 counts as one without TLS. */
+/** Lists the servers in this mode. A machine goes by its node. */
 function serversIn({ servers, isMachines }: ClusterView, mode: TlsMode): string {
   const modeOf = ({ reply, error }: ServerStatus) =>
     reply?.tls ?? (reply !== undefined || lacksTls(error) ? "off" : undefined);

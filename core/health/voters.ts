@@ -64,8 +64,5 @@ export function voterLists(servers: readonly ServerStatus[]): (readonly Address[
 
 /** Whether the machine with this node address is part of a majority now. */
 export function isVoting(servers: readonly ServerStatus[], voter: Address): boolean {
-  // A node of version 0.4 does not report its ZooKeeper, but connects to no other.
-  return servers.some(({ reply }) =>
-    reply?.address === voter && (reply.machine?.serves ?? reply.coordinator === "connected")
-  );
+  return servers.some(({ reply }) => reply?.address === voter && reply.machine?.serves);
 }

@@ -57,7 +57,7 @@ export async function realWorld(
     processor: systemProcessor,
     memoryGuard: systemMemoryGuard(memoryBytesMax, { clock: systemClock, log }),
     log,
-    // A lone server may run stale requests after a hang, since nobody can have written newer data meanwhile.
+    // A standalone server may run stale requests after a hang, since nobody can have written newer data meanwhile.
     transport: isAlone ? transport : { ...transport, listen: gatedListen(transport.listen, systemClock) },
     certificates,
   };

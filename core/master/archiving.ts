@@ -4,7 +4,6 @@ import { KvError } from "../platform/errors.ts";
 import type { Metric } from "../platform/metrics.ts";
 import type { Address, Call, Services } from "../platform/ports.ts";
 import type { ArchivingChange } from "../ring/archiving.ts";
-import { supports } from "../ring/features.ts";
 import type { Ring } from "../ring/ring.ts";
 import { admin } from "../rpc/messages.ts";
 import type { ArchiveReply, ArchiveRequest } from "../../proto/gen/kv/v1/admin.ts";
@@ -121,7 +120,6 @@ export class Archiving implements ArchiverHost {
   announce(): void {
     const { ring } = this;
     if (this.#isAnnouncing || ring === undefined || ring.archiving !== undefined) return;
-    if (!supports(ring, "termHistory")) return;
     this.#isAnnouncing = true;
     void this.master.change("announce").catch(() => {}).then(() => this.#isAnnouncing = false);
   }

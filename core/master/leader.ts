@@ -47,9 +47,8 @@ import {
 import { known } from "../platform/assert.ts";
 import { type Config, replicationFactor } from "../platform/config.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
-import type { Address } from "../platform/ports.ts";
+import type { Address, World } from "../platform/ports.ts";
 import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
-import { tlsModeOf, type TlsWorld } from "../tls/transition.ts";
 import { contradiction, ringToMessage } from "../ring/document.ts";
 import { tooLarge } from "../ring/room.ts";
 import {
@@ -68,7 +67,7 @@ import type { SuspectRequest } from "../../proto/gen/kv/v1/cluster.ts";
 import type { ForeignNode } from "../../proto/gen/kv/v1/kv.ts";
 
 interface LeaderOptions {
-  readonly world: TlsWorld;
+  readonly world: World;
   readonly config: Config;
   readonly paths: Paths;
   readonly rings: RingKeeper;
@@ -404,7 +403,6 @@ export class Leader {
       healAfterMs: this.options.config.healAfterMs,
       unfit: this.#fitness.judge(evidence),
       policy: this.options.policy,
-      requiresTls: tlsModeOf(this.options.world.certificates) === "only",
     };
   }
 

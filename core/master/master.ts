@@ -372,7 +372,6 @@ export class Master implements SessionUser {
       if (node === undefined) throw new KvError("invalid", "the request names no node");
       return this.#request({ kind, ref: node });
     };
-    services.unary(cluster.leave, ({ node }) => about("drain", node));
     services.unary(admin.drain, ({ node }) => about("drain", node).then(() => ({})));
     services.unary(admin.undoDrain, ({ node }) => about("undo-drain", node));
     services.unary(admin.switchPrimary, ({ node }) => about("primary", node));

@@ -2,12 +2,11 @@
 
 import type { Registered } from "../cluster/registry.ts";
 import { isAwaitingRing } from "./foreign.ts";
-import { recordsDepartures } from "./removal.ts";
 import { answerOf, type Inspections, isIn, newestById, type RingChange, type View } from "./view.ts";
 import { hasRanges, SINGLE_SLOT } from "../platform/limits.ts";
 import { withDatabases } from "../ring/databases.ts";
 import { departureOf, isDrained, withDepartures } from "../ring/departures.ts";
-import { AUTOMATIC_LEVEL, supports } from "../ring/features.ts";
+import { AUTOMATIC_LEVEL } from "../ring/features.ts";
 import { ofAnotherCluster } from "../ring/other_cluster.ts";
 import { nextLabel, placementOf, rebalanced, takesOnlyStandbys, withNode } from "../ring/placement.ts";
 import {
@@ -23,7 +22,6 @@ import {
   type SlotEntry,
 } from "../ring/ring.ts";
 import { tooLarge } from "../ring/room.ts";
-import { historyOf } from "../ring/login_history.ts";
 
 /** A process that may not join, and why. */
 export interface RefusedCandidate {
@@ -266,23 +264,13 @@ function renew(
   return { ...entry, owner, isr, epoch: entry.epoch + (ownerChanged ? 1 : 0), isrSeq: entry.isrSeq + 1 };
 }
 
-/**
- * Raises the ring's feature level once all members are registered and support a higher one. With `tlsStages`, a ring
- * without a stage is that of a cluster without TLS. So a cluster with TLS records its stage in the same write.
- */
+/** Raises the ring's level once all members are registered and support a higher one. */
 export function withLevel(
-  { ring, registered, requiresTls }: View,
+  { ring, registered }: View,
   own = AUTOMATIC_LEVEL,
 ): RingChange | undefined {
   const level = Math.min(own, commonLevel(ring, newestById(registered)));
-  if (level <= ring.level) return undefined;
-  const reachesTlsLevel = !supports(ring, "tlsStages") && supports({ level }, "tlsStages");
-  return {
-    ...ring,
-    level,
-    ...supports({ level }, "loginHistory") && { loginHistory: historyOf(ring) },
-    ...reachesTlsLevel && requiresTls && { tls: { stage: "only" } },
-  };
+  return level > ring.level ? { ...ring, level } : undefined;
 }
 
 /** Raises the number of databases to the highest that a registered node asks for. */
@@ -294,7 +282,7 @@ export function withWantedDatabases({ ring, registered }: View): RingChange | un
  * Returns the highest ring level that all members support, or 0 while any is not registered at the coordinator.
  * `newest` has each node's latest registration, by node ID.
  */
-export function commonLevel(ring: Ring, newest: ReadonlyMap<string, Registered>): number {
+function commonLevel(ring: Ring, newest: ReadonlyMap<string, Registered>): number {
   const levels = membersOf(ring).map(({ ref }) => {
     const found = newest.get(ref.id);
     return found === undefined ? 0 : found.level ?? 1;
@@ -330,7 +318,7 @@ export function removeGone(view: View, answers: Inspections): RingChange | undef
   const isSame = givenUp.length === 0 && nodes.length + listed.length === membersOf(ring).length;
   if (isSame) return undefined;
   const removed = membersOf(ring).map(marked).filter((each) => !stays(each) && !isDrained(ring, each.ref.id));
-  const departures = recordsDepartures(view) ? removed.map((each) => departureOf(each, false)) : [];
+  const departures = removed.map((each) => departureOf(each, false));
   return withDepartures({ ...ring, nodes, standbys: listed }, departures);
 }
 

@@ -6,7 +6,6 @@
 import { type Check, type Evidence, type Finding, isOutdone } from "./fitness.ts";
 import { answerOf, type Inspection } from "./view.ts";
 import { MEMORY_SHARES } from "../platform/limits.ts";
-import { supports } from "../ring/features.ts";
 import type { NodeRef } from "../ring/ring.ts";
 
 /**
@@ -27,7 +26,7 @@ export function hasSpareMemory(answer: Inspection | undefined): boolean {
 function findFull(ref: NodeRef, evidence: Evidence): Finding {
   const own = answerOf(evidence.known, ref);
   if (hasSpareMemory(own)) return "fit";
-  if (!isMemoryFull(own) || !supports(evidence.ring, "fullMemoryMarks")) return "unclear";
+  if (!isMemoryFull(own)) return "unclear";
   const canTakeOver = (other: Inspection | undefined) => hasSpareMemory(other) && !other?.disk?.isFull;
   // With fewer replicas than minInSync, the slot would refuse deletes too, and those are what frees memory.
   return isOutdone(ref, evidence, own?.succession?.minInSync ?? 1, canTakeOver) ? "unfit" : "unclear";

@@ -11,7 +11,6 @@ import type { Transport, World } from "../platform/ports.ts";
 import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import { departureOf, withDepartures } from "../ring/departures.ts";
 import { RING_REQUEST, ringFromMessage } from "../ring/document.ts";
-import { FEATURES, supports } from "../ring/features.ts";
 import {
   addressOf,
   FORCED_MAX,
@@ -276,7 +275,7 @@ export async function ringToAccept(
  */
 function inPlaceOf(replaced: Ring, ring: Ring): Ring {
   const departures = membersOf(replaced).map((member) => departureOf(member, true));
-  return withDepartures({ ...ring, level: Math.max(ring.level, FEATURES.departures.level) }, departures);
+  return withDepartures(ring, departures);
 }
 
 /**
@@ -305,16 +304,13 @@ function inNewEpochs(chosen: Ring, others: readonly Ring[]): Ring {
 
 /**
  * Returns the ring for a restore, in which new writes get key versions far above `above`, the backup's highest, because
- * the backup's cluster kept writing afterwards. Returns a string if that is refused. `commonLevel` is the highest ring
- * level that all members support.
+ * the backup's cluster kept writing afterwards. Returns a string if that is refused.
  */
-export function withHigherVersions(ring: Ring, above: number, commonLevel = 0): Ring | string {
+export function withHigherVersions(ring: Ring, above: number): Ring | string {
   const versionsAbove = above + SKIPPED_LSNS;
   if (versionsAbove <= (ring.versionsAbove ?? 0)) return ring;
   if (!(above <= RAISED_VERSION_MAX)) {
     return `versions cannot be raised above ${above}: the limit is ${RAISED_VERSION_MAX}`;
   }
-  const level = Math.max(ring.level, Math.min(commonLevel, FEATURES.fineLsnSkips.level));
-  if (supports({ level }, "lsnSkips")) return { ...ring, level, versionsAbove };
-  return "some servers have an older version of kv, or are down: start all with this version, and try again";
+  return { ...ring, versionsAbove };
 }

@@ -16,7 +16,6 @@ import {
 } from "./view.ts";
 import { known } from "../platform/assert.ts";
 import { hasRanges } from "../platform/limits.ts";
-import { supports } from "../ring/features.ts";
 import { nearest } from "../ring/placement.ts";
 import {
   addressOf,
@@ -180,7 +179,7 @@ export function swapRoles(view: View, takeovers: readonly Takeover[]): Pick<Ring
       const successor = successorOf.get(node.ref.id);
       if (successor === undefined) return node;
       const heir = { ...successor, label: node.label };
-      return keepsLabel(view, successor) ? heir : asStandIn(view.ring, heir, node);
+      return keepsLabel(view, successor) ? heir : asStandIn(heir, node);
     }),
     standbys: listed.toSorted((a, b) => a.ref.id < b.ref.id ? -1 : 1),
   };
@@ -190,10 +189,9 @@ export function swapRoles(view: View, takeovers: readonly Takeover[]): Pick<Ring
  * Marks `heir`, a standby that inherits the label of `former`, as holding it only until a data node joins, and records
  * which data node it replaces. If `former` was such a stand-in too, that is the original data node.
  */
-function asStandIn(ring: Ring, heir: RingNode, former: RingNode): RingNode {
+function asStandIn(heir: RingNode, former: RingNode): RingNode {
   const standsInFor = former.standIn ? former.standsInFor : former.address;
-  const isRecorded = supports(ring, "standInAddresses") && standsInFor !== undefined;
-  return { ...heir, standIn: true, ...isRecorded && { standsInFor } };
+  return { ...heir, standIn: true, ...standsInFor !== undefined && { standsInFor } };
 }
 
 /**

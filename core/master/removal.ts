@@ -1,17 +1,15 @@
 /** Decides an operator's requests to remove members, one by a drain or all but one, and to undo a drain. */
 
-import { answerOf, canHave, type Inspections, type MachinePolicy, type View } from "./view.ts";
+import { answerOf, canHave, type Inspections, type MachinePolicy } from "./view.ts";
 import { KvError } from "../platform/errors.ts";
 import {
   departureOf,
   hasLeft,
   isDrained,
-  recordsDrains,
   remainingWithout,
   withDepartures,
   withDrainBegun,
 } from "../ring/departures.ts";
-import { supports } from "../ring/features.ts";
 import {
   asMember,
   membersOf,
@@ -39,11 +37,6 @@ export interface Circumstances {
    * otherwise only the node that the request names.
    */
   readonly answers: Inspections;
-}
-
-/** Whether the ring records who has left. Drained nodes and the voters of ZooKeeper follow that record. */
-export function recordsDepartures({ ring, policy }: Pick<View, "ring" | "policy">): boolean {
-  return recordsDrains(ring, policy?.hasVoters === true);
 }
 
 /**
@@ -76,7 +69,7 @@ function withMemberDrained(
   const { ring, answers, policy } = circumstances;
   const reported = Array.from(answers.values(), ({ succession }) => succession?.minInSync ?? 1);
   const marked = withDrainBegun(ring, member.ref, isDown, Math.max(circumstances.minInSync, ...reported));
-  if (typeof marked === "string" || !recordsDepartures(circumstances)) return marked;
+  if (typeof marked === "string") return marked;
   if (policy?.hasVoters && remainingWithout(ring, member.ref.id, isDown).length < MAJORITY_MIN) {
     return "the one machine that would be left running is no majority. Add a machine first, or start those " +
       "that are down. To go on with one machine, see kv admin keep-only";
@@ -89,9 +82,6 @@ function withMemberDrained(
  * drained, or a string if the request is refused.
  */
 export function withDrainUndone({ ring, policy }: Circumstances, { id }: NodeRef): Ring | string {
-  if (!supports(ring, "storedDrains")) {
-    return "undoing a drain needs every server to run this version: finish the upgrade (see kv status)";
-  }
   if (!isDrained(ring, id)) return ring;
   if (policy !== undefined && hasLeft(ring, id)) {
     return "that machine has left, and its directory cannot join again. Start it on a new directory";
@@ -113,9 +103,6 @@ export function withDrainUndone({ ring, policy }: Circumstances, { id }: NodeRef
 export function withOnly({ ring, policy, answers }: Circumstances, ref: NodeRef): Ring | string {
   if (ring.lastMember === ref.id) return ring;
   if (!policy?.hasVoters) return "keep-only is for the machines of kv server --peers, without --zk";
-  if (!recordsDepartures({ ring, policy })) {
-    return "keep-only needs every machine to run this version: finish the upgrade (see kv status)";
-  }
   const members = membersOf(ring);
   const kept = members.find((member) => sameRef(member.ref, ref));
   if (kept === undefined || kept.leaving) return "that machine has restarted, or is leaving: see kv status";

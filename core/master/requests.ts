@@ -1,14 +1,11 @@
 /** The changes to the ring that nodes and operators may request, and the rule that decides each. */
 
 import { withLoginChange } from "../acl/login_change.ts";
-import { needsAcl } from "../acl/users.ts";
-import { commonLevel } from "./members.ts";
 import { withHigherVersions } from "./operator.ts";
 import { applyProposals, type Judged } from "./proposals.ts";
 import { type Circumstances, withDrained, withDrainUndone, withOnly } from "./removal.ts";
 import { canHave } from "./view.ts";
 import { KvError } from "../platform/errors.ts";
-import { supports } from "../ring/features.ts";
 import { rebalanced } from "../ring/placement.ts";
 import { withPrimary } from "../ring/primary.ts";
 import { whyNoRoomForUsers } from "../ring/room.ts";
@@ -96,7 +93,7 @@ export function changedBy(
     case "maxmemory":
       return withMaxmemoryAt(ring, request.request, nowMs);
     case "raise":
-      return withHigherVersions(ring, request.above, commonLevel(ring, judged.registered));
+      return withHigherVersions(ring, request.above);
     case "user":
       return withUser(ring, request.request, nowMs);
     case "accept":
@@ -109,9 +106,6 @@ export function changedBy(
 function withUser(ring: Ring, request: ChangeUserRequest, nowMs: number): Ring | string | KvError {
   const changed = withLoginChange(ring, request, nowMs);
   if (typeof changed === "string" || changed instanceof KvError) return changed;
-  if (!supports(ring, "aclRules") && changed.users?.some(needsAcl)) {
-    return "ACL rules and such names need every server to run this version: finish the upgrade (see kv status)";
-  }
   if (whyNoRoomForUsers(ring, changed) === undefined) return changed;
   const lean = withoutPastUsers(changed);
   return whyNoRoomForUsers(ring, lean) ?? lean;

@@ -6,7 +6,6 @@
 import { keepsLabel, swapRoles } from "./promote.ts";
 import { answerOf, builtIfAny, canHave, type Inspections, type RingChange, type View } from "./view.ts";
 import { SINGLE_SLOT } from "../platform/limits.ts";
-import { supports } from "../ring/features.ts";
 import { placementOf } from "../ring/placement.ts";
 import { membersOf, type NodeRef, type Ring, type RingMember, sameRef, unfitnessOf } from "../ring/ring.ts";
 
@@ -45,11 +44,11 @@ export function stepAside(view: View, answers: Inspections): RingChange | undefi
 
 /**
  * Returns the ring with the `unfit` field of each member set to the master's current verdict. It is the same ring if
- * nothing changes, or if its level is too low for that field.
+ * nothing changes.
  */
 function withMarks({ ring, unfit }: View): Ring {
   const isCurrent = membersOf(ring).every((member) => member.unfit === unfit.get(member.ref.id));
-  if (isCurrent || !supports(ring, "unfitMembers")) return ring;
+  if (isCurrent) return ring;
   const marked = <T extends RingMember>(member: T): T => ({ ...member, unfit: unfit.get(member.ref.id) });
   return { ...ring, nodes: ring.nodes.map(marked), standbys: ring.standbys.map(marked) };
 }

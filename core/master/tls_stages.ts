@@ -7,9 +7,8 @@ import { KvError, messageOf } from "../platform/errors.ts";
 import type { Address, Cancel } from "../platform/ports.ts";
 import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import { type TlsMode, tlsModeOf } from "../tls/transition.ts";
-import { supports } from "../ring/features.ts";
 import { membersOf, type Ring } from "../ring/ring.ts";
-import { nextTlsStage, type TlsChange, tlsStageOf, UNFINISHED_UPGRADE } from "../ring/tls.ts";
+import { nextTlsStage, type TlsChange, tlsStageOf } from "../ring/tls.ts";
 import { routing } from "../rpc/messages.ts";
 
 const POLL_MS = 500;
@@ -62,7 +61,6 @@ export class TlsStages {
   async require(ring: Ring): Promise<Ring> {
     const from = tlsStageOf(ring);
     if (from !== undefined && from !== "transition") return ring;
-    if (!supports(ring, "tlsStages")) throw new KvError("refused", UNFINISHED_UPGRADE);
     const modes = await this.#modes(ring);
     for (const [address, mode] of modes) {
       if (mode !== undefined && mode !== "off") continue;
@@ -79,7 +77,6 @@ export class TlsStages {
   #mayAdvance(ring: Ring): boolean {
     const stage = tlsStageOf(ring);
     const own = tlsModeOf(this.options.world.certificates);
-    if (!supports(ring, "tlsStages")) return false;
     return own === "off" ? stage !== undefined : own !== stage;
   }
 

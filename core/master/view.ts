@@ -41,8 +41,6 @@ export interface View {
    */
   readonly unfit: ReadonlyMap<string, Unfitness>;
   readonly policy?: MachinePolicy | undefined;
-  /** Whether this master talks to nobody without TLS. */
-  readonly requiresTls?: boolean;
 }
 
 /** What a master does differently if the nodes are the machines of `kv server --peers`. */
@@ -67,10 +65,7 @@ export interface Inspection {
   readonly unbuilt?: readonly number[] | undefined;
   /** The slots that the node can serve, except for corrupt values that no other replica has sent. */
   readonly withLostValues?: readonly number[];
-  /**
-   * What the node reports for failovers, such as the slots whose elections wait. It is undefined for a node of 0.4 or
-   * older.
-   */
+  /** What the node reports for failovers, such as the slots whose elections wait. */
   readonly succession?: Succession | undefined;
   /**
    * The slots whose replica may lack acknowledged writes: the node has restarted, and no owner has confirmed it
@@ -79,17 +74,15 @@ export interface Inspection {
   readonly unconfirmed: ReadonlySet<number>;
   /** The nodes that this node cannot reach, although a third node can. */
   readonly unreached?: readonly NodeRef[];
-  /** The free space and fsync latency of the node's disk. It is undefined if the process is of an earlier release. */
+  /** The free space and fsync latency of the node's disk. */
   readonly disk?: DiskReport | undefined;
-  /** The lag of its event loop, and the CPU time that it can get. Undefined for a node of 0.7 or older. */
+  /** The lag of its event loop, and the CPU time that it can get. */
   readonly cpu?: CpuReport | undefined;
-  /** How long other nodes take to answer it. Undefined for a node of 0.7 or older. */
+  /** How long other nodes take to answer it. */
   readonly delays?: LinkDelays | undefined;
-  /** The share of its memory budget that is in use. Undefined for a node of 0.6 or older. */
+  /** The share of its memory budget that is in use. */
   readonly memoryShare?: number | undefined;
-  /**
-   * The total time for which the process has been held up since its start. It is undefined for a node of 0.5 or older.
-   */
+  /** The total time for which the process has been held up since its start. */
   readonly pausedMs?: number | undefined;
   /** The newest ring that the process knows. */
   readonly ring?: RingMark;

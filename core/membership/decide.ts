@@ -9,8 +9,8 @@ import {
   hasSamePeers,
   isLater,
   isLegacy,
-  isLoneServer,
   isServed,
+  isStandalone,
   latestOf,
   present,
   type Survey,
@@ -155,7 +155,7 @@ export function automaticOrigin(survey: Survey): Origin | undefined {
   const holders = present(survey).filter(hasData);
   if (holders.length === 0) return Origin.NEW_CLUSTER;
   if (!isOneCluster(holders) || withNewestRing(survey) === undefined) return undefined;
-  if (holders.length === 1 && isLoneServer(holders[0]!)) return Origin.COMPLETE_DATA;
+  if (holders.length === 1 && isStandalone(holders[0]!)) return Origin.COMPLETE_DATA;
   // With fewer holders, their rings may be old copies that date from before the other members joined.
   const isComplete = missingMembers(survey).length === 0 && holders.length >= VOTERS_MIN;
   return isComplete ? Origin.COMPLETE_DATA : undefined;
@@ -173,5 +173,5 @@ export function missingMembers(survey: Survey): Participant[] {
 }
 
 function founderAmong(machines: readonly Greeting[]): Greeting | undefined {
-  return machines.find(isLoneServer) ?? machines[0];
+  return machines.find(isStandalone) ?? machines[0];
 }

@@ -3,7 +3,6 @@
 import { known } from "../platform/assert.ts";
 import type { Address } from "../platform/ports.ts";
 import { checkRing } from "../ring/document.ts";
-import { FEATURES } from "../ring/features.ts";
 import { withFormerPrimary } from "../ring/primary.ts";
 import {
   asMember,
@@ -76,7 +75,6 @@ export function firstRing(holders: readonly Holder[], founding: Founding): Ring 
     departed: (newest.departed ?? []).filter(({ id }) => !holders.some(({ ref }) => ref.id === id)),
     lastMember: undefined,
     version: newest.version + SKIPPED_RING_VERSIONS,
-    level: Math.max(newest.level, FEATURES.fineLsnSkips.level),
     slots,
     versionsAbove,
     writer,

@@ -14,10 +14,10 @@ export const HELLO_TIMEOUT_MS = 1000;
 export interface Absence {
   readonly address: Address;
   /**
-   * Why there is no greeting. `silent`: the machine does not reply. `older`: it runs version 0.4. `denied`: it refuses
-   * the login. `foreign`: it belongs to another cluster.
+   * Why there is no greeting. `silent`: the machine does not reply. `denied`: it runs, but refuses the login or
+   * the call. `foreign`: it belongs to another cluster.
    */
-  readonly cause: "silent" | "older" | "denied" | "foreign";
+  readonly cause: "silent" | "denied" | "foreign";
   readonly detail: string;
 }
 
@@ -58,10 +58,8 @@ export async function greet(
 }
 
 function causeOf(error: unknown): Absence["cause"] {
-  if (!(error instanceof KvError)) return "silent";
-  if (error.code === "forbidden") return "denied";
-  // Hello itself refuses nobody, so the server does not know the method.
-  return error.code === "refused" ? "older" : "silent";
+  const isRefusal = error instanceof KvError && (error.code === "forbidden" || error.code === "refused");
+  return isRefusal ? "denied" : "silent";
 }
 
 /** The cluster whose data the machine has, or whose ensemble it serves. Empty if there is none. */
@@ -96,7 +94,7 @@ export function hasMoved({ formerAddress }: Greeting): boolean {
   return formerAddress !== "";
 }
 
-export function isLoneServer(machine: Greeting): boolean {
+export function isStandalone(machine: Greeting): boolean {
   return hasData(machine) && !machine.isMember;
 }
 

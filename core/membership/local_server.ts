@@ -16,11 +16,6 @@ import type { Address, World } from "../platform/ports.ts";
  */
 const PEERS_WAIT_MS = 10_000;
 /**
- * How long an empty machine waits for a silent peer before it starts ZooKeeper. A peer of version 0.4 is silent until
- * it has joined an ensemble.
- */
-const SILENCE_WAIT_MS = 5000;
-/**
  * A ZooKeeper server that has not joined its serving peers for this many rounds of greetings, about 30 s, is restarted
  * without data. The number doubles each time, because on an overloaded machine Java may only be slow to start.
  */
@@ -68,7 +63,6 @@ export class LocalServer {
   #isListening = false;
   #trial: { readonly atMs: number; readonly failure: string | undefined } | undefined;
   #isOnTrial = false;
-  readonly #startedMs: number;
 
   /**
    * `preferredId` is the ZooKeeper server ID that this machine takes if it is free. `lostLeader` is called when the
@@ -80,7 +74,6 @@ export class LocalServer {
     private readonly preferredId: number,
     private readonly lostLeader: () => void,
   ) {
-    this.#startedMs = world.clock.monotonicMs();
   }
 
   /** The ID under which the server runs; 0 if it does not. */
@@ -282,12 +275,9 @@ export class LocalServer {
 
   #mayStart({ survey, stepMs }: Round): boolean {
     const { own, others, absent } = survey;
-    const upMs = this.world.clock.monotonicMs() - this.#startedMs;
+    // An empty machine needs a server only to join an ensemble without a generation. That server cannot vote.
+    if (!own.isMember) return others.some(isLegacy);
     const silent = absent.filter(({ address, cause }) => cause === "silent" && own.peers.includes(address));
-    const isAnyOlder = absent.some(({ cause }) => cause === "older");
-    // An empty machine needs a server only to join an ensemble of version 0.4. That server cannot vote.
-    const isSilentTooLong = silent.length > 0 && upMs >= SILENCE_WAIT_MS;
-    if (!own.isMember) return isAnyOlder || others.some(isLegacy) || isSilentTooLong;
     // The ring knows the members better than --peers does, which may name machines that have been replaced.
     const missing = (own.ringVersion === 0 ? silent : missingMembers(survey))
       .filter(({ address }) => !present(survey).some((each) => each.address === address));
@@ -296,7 +286,7 @@ export class LocalServer {
       missing.map(({ address }) => [address, (before.get(address) ?? -stepMs) + stepMs]),
     );
     const isOver = this.#missedMs.values().every((missedMs) => missedMs >= PEERS_WAIT_MS);
-    if (isOver || isAnyOlder || isServed(survey)) this.#isWaitingForPeers = false;
+    if (isOver || isServed(survey)) this.#isWaitingForPeers = false;
     return !this.#isWaitingForPeers;
   }
 

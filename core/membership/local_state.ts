@@ -40,7 +40,7 @@ export interface PeerOptions {
    */
   readonly secrets: Secrets;
   /** The ring in the embedded coordinator, if the directory has ever run alone. */
-  readonly loneRing: Ring | undefined;
+  readonly standaloneRing: Ring | undefined;
   /**
    * Called before this machine creates a new, empty cluster. Resolves with the initial data load that the cluster must
    * finish before it serves, if any. Rejects if no cluster may be created.
@@ -183,11 +183,11 @@ export class LocalState {
   }
 
   /**
-   * Returns the newest ring of this machine's cluster. A node saves its ring up to a second late, so a lone server's
+   * Returns the newest ring of this machine's cluster. A node saves its ring up to a second late, so a standalone server's
    * coordinator may have a newer one.
    */
   #ring(): Ring | undefined {
-    const rings = [this.node.lastRing, this.options.loneRing].filter((ring) => ring !== undefined);
+    const rings = [this.node.lastRing, this.options.standaloneRing].filter((ring) => ring !== undefined);
     const own = rings.filter((ring) => ring.clusterId === this.node.clusterId && !isBlank(ring));
     return own.toSorted((a, b) => b.version - a.version)[0];
   }

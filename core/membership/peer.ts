@@ -9,8 +9,8 @@ import {
   greet,
   hasMoved,
   HELLO_TIMEOUT_MS,
-  isLoneServer,
   isServed,
+  isStandalone,
   keepsData,
   type Survey,
 } from "./greetings.ts";
@@ -394,7 +394,7 @@ export class Peer {
     this.#hasYielded = false;
     const { own } = survey;
     const { generation } = own;
-    if (hasMoved(own) || isLoneServer(own) || generation?.isOpen === false) return await this.#server.stop();
+    if (hasMoved(own) || isStandalone(own) || generation?.isOpen === false) return await this.#server.stop();
     // Its small votes would get through, so its ZooKeeper could win every election, and never copy its data to a follower.
     if (this.#state.node.isBehindNarrowLinks) return await this.#server.stop();
     await this.#server.keepRunning(this.#roundOf(survey));

@@ -127,7 +127,6 @@ function absentMachines(survey: Survey): Absence[] {
 
 function describe({ address, cause, detail }: Absence): string {
   if (cause === "silent") return `${address} does not answer, and may have data`;
-  if (cause === "older") return `${address} runs an older version of kv, and may have data`;
   return cause === "denied" ? `${address} may have data, but ${detail}` : `${address}: ${detail}`;
 }
 
@@ -156,7 +155,7 @@ function harmlessWayOut(survey: Survey): string | undefined {
   }
   const lists = present(survey).map(({ peers }) => peers.join());
   if (new Set(lists).size > 1) return "correct --peers: restart the machines so that all have the same list";
-  if (absent.length === 0 || absent.some(({ cause }) => cause === "older" || cause === "denied")) {
+  if (absent.length === 0 || absent.some(({ cause }) => cause === "denied")) {
     return undefined;
   }
   const addresses = absent.map(({ address }) => address).join(" and ");

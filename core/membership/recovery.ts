@@ -34,9 +34,9 @@ export function whyNoRecovery(survey: Survey): string | undefined {
   if (survivor !== undefined) {
     return `${survivor.address} was told to go on alone. Start this machine on a new directory, or stop that one`;
   }
-  const unknown = survey.absent.find(({ cause }) => cause === "older" || cause === "denied");
+  const unknown = survey.absent.find(({ cause }) => cause === "denied");
   if (unknown !== undefined) {
-    const way = unknown.cause === "older" ? "Upgrade it" : "Give all machines the same password or CA";
+    const way = "Give all machines the same password or CA";
     return `${unknown.address} is running, and may serve the cluster: ${unknown.detail}. ${way}, or stop it`;
   }
   const holders = machines.filter(hasData);

@@ -36,7 +36,9 @@ export function rotationOf(survey: Survey, fresh: Generation): Generation {
   const { generation, ringMembers, serves } = survey.own;
   const mates = generationMates(survey);
   const refuse = (why: string) => new KvError("refused", `the secret cannot change now: ${why}`);
-  if (generation === undefined) throw refuse("not all machines run this version. Finish the upgrade first");
+  if (generation === undefined) {
+    throw refuse("ZooKeeper has no certificate yet. Start all machines with the same --peers");
+  }
   if (!serves) throw refuse("ZooKeeper does not serve on this machine. See kv status");
   const missing = ringMembers.find(({ nodeId }) => !mates.some((mate) => mate.nodeId === nodeId));
   if (missing !== undefined) {

@@ -26,8 +26,7 @@ export function generationMates(survey: Survey, machine: Greeting = survey.own):
 export function newestVoters(survey: Survey, machine: Greeting = survey.own): VoterList {
   let newest = machine;
   for (const mate of generationMates(survey, machine)) {
-    // Release 0.5 reports a list that it cannot read as an empty one.
-    if (mate.votersVersion > newest.votersVersion && mate.voters.length > 0) newest = mate;
+    if (mate.votersVersion > newest.votersVersion) newest = mate;
   }
   return { voters: newest.voters, version: newest.votersVersion };
 }
@@ -152,7 +151,7 @@ function spreadOverZones(
   spares: readonly Voter[],
 ): Voter[] | undefined {
   const areAllServing = staying.every((voter) => machineOf(survey, voter)?.serves);
-  // The first voter makes the changes. It keeps its vote, or one of an earlier release could take over and undo them.
+  // The first voter makes the changes. It keeps its vote, so that no other takes over midway.
   const candidates = [...staying.toSorted((a, b) => a.address < b.address ? -1 : 1), ...spares];
   for (const count of [VOTERS_MAX, VOTERS_MIN]) {
     const chosen = withinZoneLimit(survey, candidates, count);

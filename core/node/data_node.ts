@@ -14,7 +14,7 @@ import { bindFill, Filler } from "./fill.ts";
 import { SlotHandOver, SLOTS_MS_MIN, slotsThatNeed } from "./hand_over.ts";
 import { Holds } from "./holds.ts";
 import { Lists } from "./listing.ts";
-import { holdings, MasterCalls, Membership, UNLISTED } from "./membership.ts";
+import { MasterCalls, Membership } from "./membership.ts";
 import { OperateStream } from "./native/operate_stream.ts";
 import { hasRejoined } from "./rejoining.ts";
 import { commandOf, inspectionOf, type ReportedOptions, statusOf } from "./reports.ts";
@@ -32,7 +32,7 @@ import { type Metric } from "../platform/metrics.ts";
 import type { Address, Call, Caller, Cancel, Listener, Services } from "../platform/ports.ts";
 import type { Silences } from "../platform/silences.ts";
 import type { Ownership } from "../replication/ownership.ts";
-import { hasLeft, isDrained, recordsDrains } from "../ring/departures.ts";
+import { hasLeft, isDrained } from "../ring/departures.ts";
 import { checkSlots } from "../ring/keys.ts";
 import { replacedCluster } from "../ring/other_cluster.ts";
 import { placementOf, takesOnlyStandbys } from "../ring/placement.ts";
@@ -126,11 +126,6 @@ export class DataNode {
    */
   #hasRejoined = false;
   #cancelShareWait: Cancel = () => {};
-  /**
-   * The drain that the node carries out by itself, because the ring's level is too low to record drains. See {@link
-   * #drainItself}.
-   */
-  #draining: Promise<void> | undefined;
   #hasLeft = false;
   #stopping: Promise<void> | undefined;
 
@@ -568,26 +563,9 @@ export class DataNode {
   /** Passes an operator's drain on to the master, which decides it. */
   async #drain({ node }: DrainRequest): Promise<DrainReply> {
     checkMeant(node, this.self);
-    const { ring } = this.#rings;
-    if (ring === undefined) throw new KvError("refused", "this node knows no ring yet");
-    const isRecorded = recordsDrains(ring, this.options.peer !== undefined);
-    if (!isRecorded && holdings(ring, this.self).unlisted) throw new KvError("refused", UNLISTED);
+    if (this.#rings.ring === undefined) throw new KvError("refused", "this node knows no ring yet");
     await known(this.#master, "the calls to the master").drain();
-    if (!isRecorded) this.#draining ??= this.#drainItself();
     return {};
-  }
-
-  /**
-   * Drains this node while the ring's level is too low to record drains. If the node must keep its data, it continues
-   * to serve.
-   */
-  async #drainItself(): Promise<void> {
-    const membership = known(this.#membership, "the node's membership");
-    const reason = await Promise.race([membership.leave(), this.stopped.then(() => undefined)]);
-    if (reason === undefined) return this.#leave();
-    this.options.world.log("warn", "the node is not drained and goes on", { reason });
-    this.#draining = undefined;
-    membership.comeBack();
   }
 
   /**

@@ -1,4 +1,4 @@
-/** A node's membership: its registration in the coordinator, leaving, and its calls to the master. */
+/** A node's membership: its registration in the coordinator, and its calls to the master. */
 
 import {
   ensurePresence,
@@ -13,7 +13,7 @@ import type { RingKeeper } from "../cluster/rings.ts";
 import { type ServerOptions, SessionLoop, type SessionUser } from "../cluster/session.ts";
 import type { Session, SessionState } from "../coordination/coordinator.ts";
 import { LockRequest } from "../coordination/lock.ts";
-import { isAbsence, KvError, messageOf, UnreachableError } from "../platform/errors.ts";
+import { isAbsence, KvError, UnreachableError } from "../platform/errors.ts";
 import type { Address, World } from "../platform/ports.ts";
 import { namedZone } from "../platform/config.ts";
 import { LOW_DATABASES } from "../platform/spaces.ts";
@@ -23,7 +23,7 @@ import { ringFromMessage } from "../ring/document.ts";
 import { LEVEL } from "../ring/features.ts";
 import { awaitingRing, seemsLost } from "../ring/other_cluster.ts";
 import { takesOnlyStandbys } from "../ring/placement.ts";
-import { type NodeRef, type Ring, sameRef } from "../ring/ring.ts";
+import { type NodeRef, type Ring } from "../ring/ring.ts";
 import { admin } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import type { Proposal, ProposeReply, RefusedProposal } from "../../proto/gen/kv/v1/cluster.ts";
@@ -32,22 +32,8 @@ import type { Ring as RingMessage } from "../../proto/gen/kv/v1/ring.ts";
 /** How often a node polls its registration and the ring. The coordinator's watches are only hints. */
 const POLL_PERIOD_MS = 2000;
 
-/**
- * A node that is leaving the cluster checks the ring this often. Every few checks, it repeats its request to the
- * master, and logs its progress.
- */
-const LEAVE_POLL_MS = 100;
-const LOOKS_PER_ASK = 5;
-const LOOKS_PER_LINE = 10;
-/** A leaving node that finds no master gives up after this time. */
-const MASTER_WAIT_MS = 5000;
-/** The longest that a leaving node waits for its registration to be removed. That ends with the session in any case. */
-const WITHDRAW_WAIT_MS = 1000;
-
 /** The timeout of a proposal is this multiple of the time that the master's last reply took, within these limits. */
 const PROPOSAL_TIMEOUT = { times: 4, minMs: RPC_TIMEOUT_MS, maxMs: 10_000 };
-
-export const UNLISTED = "the ring lists an earlier process on this directory, and not yet this one";
 
 interface MembershipOptions extends ServerOptions {
   readonly self: NodeRef;
@@ -82,8 +68,6 @@ export class Membership implements SessionUser {
   masters: readonly Address[] = [];
   /** Whether the node waits for `kv admin accept-ring`. */
   #awaitsRing = false;
-  #withdrawing = false;
-  #withdrawn = Promise.withResolvers<void>();
 
   constructor(private readonly options: MembershipOptions) {
     this.#paths = pathsBelow(options.config.root);
@@ -108,59 +92,11 @@ export class Membership implements SessionUser {
   }
 
   isCalm(): boolean {
-    return !this.#withdrawing && this.#registerLock === undefined;
+    return this.#registerLock === undefined;
   }
 
   ended(): void {
     this.#registerLock = undefined;
-  }
-
-  /**
-   * Drains this node while the ring cannot record that: see the feature `storedDrains`. It asks the master to replace it
-   * everywhere, and waits until no slot needs it. Resolves with the reason if it must keep its replicas.
-   */
-  async leave(): Promise<string | undefined> {
-    const { world: { clock, log }, self, rings, master } = this.options;
-    // The master would add a registered node again.
-    await Promise.race([this.withdraw(), clock.sleep(WITHDRAW_WAIT_MS)]);
-    let masterSeenMs = clock.monotonicMs();
-    for (let look = 0;; look++) {
-      const held = rings.ring && holdings(rings.ring, self);
-      if (held === undefined) return undefined;
-      if (held.unlisted) return UNLISTED;
-      if (held.released && held.owned + held.copied === 0) break;
-      // It goes on asking after it is marked as leaving, to notice if there is no master to replace its replicas.
-      if (look % LOOKS_PER_ASK === 0) {
-        try {
-          await master.leave();
-          masterSeenMs = clock.monotonicMs();
-        } catch (error) {
-          if (error instanceof KvError && error.code === "refused") return error.message;
-          const silentMs = clock.monotonicMs() - masterSeenMs;
-          if (silentMs >= MASTER_WAIT_MS) return `no master answers: ${messageOf(error)}`;
-        }
-      }
-      if (look % LOOKS_PER_LINE === 0) {
-        log("info", "leaving", { slotsToHandOver: held.owned, copiesToBeReplaced: held.copied });
-      }
-      await clock.sleep(LEAVE_POLL_MS);
-    }
-    log("info", "the node has left the cluster");
-    return undefined;
-  }
-
-  /** Removes the registration for good. Resolves when it is gone. */
-  withdraw(): Promise<void> {
-    this.#withdrawing = true;
-    this.#loop.wake();
-    return this.#withdrawn.promise;
-  }
-
-  /** Registers the node at the coordinator again, after its attempt to leave the cluster has failed. */
-  comeBack(): void {
-    this.#withdrawing = false;
-    this.#withdrawn = Promise.withResolvers<void>();
-    this.#loop.wake();
   }
 
   stop(): Promise<void> {
@@ -176,7 +112,7 @@ export class Membership implements SessionUser {
     if (stored !== undefined) this.#noteCluster(stored);
     const { rings: { ring }, self } = this.options;
     const isOut = ring !== undefined && hasLeft(ring, self.id);
-    if (this.#withdrawing || isOut) await this.#removeAll(session);
+    if (isOut) await this.#removeAll(session);
     else await this.#register(session);
     if (isOut) this.options.left?.();
   }
@@ -232,7 +168,6 @@ export class Membership implements SessionUser {
       await removePresence(session, directory, address, self.id);
     }
     this.#releaseLock();
-    this.#withdrawn.resolve();
   }
 
   /** Releases the lock `register` without waiting, since a coordinator outage would delay the end of the process. */
@@ -270,30 +205,6 @@ export class Membership implements SessionUser {
     }
     return this.#registerLock.state === "held" || this.#registerLock.state === "lost";
   }
-}
-
-/** What a ring assigns to a process. */
-interface Holdings {
-  readonly owned: number;
-  /** The number of other nodes' slots for which the process is in sync. */
-  readonly copied: number;
-  /**
-   * Whether the ring names only an earlier incarnation of the node. The master then cannot release this one, and never
-   * lists it once it has withdrawn.
-   */
-  readonly unlisted: boolean;
-  /** Whether the master knows that the process is leaving. */
-  readonly released: boolean;
-}
-
-/** What the ring still assigns to the process. */
-export function holdings({ nodes, standbys, slots }: Ring, self: NodeRef): Holdings {
-  const owned = slots.filter(({ owner }) => owner?.id === self.id).length;
-  const members = slots.filter(({ isr }) => isr.some(({ id }) => id === self.id)).length;
-  const listed = [...nodes, ...standbys].find(({ ref }) => ref.id === self.id);
-  const isEarlier = listed !== undefined && !sameRef(listed.ref, self);
-  const released = listed === undefined || isEarlier || listed.leaving;
-  return { owned, copied: members - owned, unlisted: isEarlier && members > 0, released };
 }
 
 /** The calls of a node to the active master, which is the one that wrote the newest ring known. */
@@ -369,12 +280,6 @@ export class MasterCalls {
   /** Reports a silent node. It is only a hint, and never throws. */
   suspect(suspect: NodeRef): void {
     this.world.transport.call(this.#master, cluster.suspect, { suspect }, RPC_TIMEOUT_MS).catch(() => {});
-  }
-
-  /** Asks to replace this node everywhere. Rejects with `refused` and the reason when the master will not. */
-  async leave(): Promise<void> {
-    const request = { node: this.self };
-    this.offer(await this.world.transport.call(this.#master, cluster.leave, request, RPC_TIMEOUT_MS));
   }
 
   /** Passes on an operator's request to drain this node. Rejects with `unavailable` if the master does not reply. */

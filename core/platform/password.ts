@@ -71,7 +71,7 @@ export function parseActingToken(token = ""): { name: string; own: string } | un
 /** Returns the claims of a caller that has all rights, unless its token confines it to those of a user. */
 export function trustedClaims(token: string | undefined): Claims {
   const actsAs = parseActingToken(token)?.name;
-  return { isMember: true, user: undefined, token, actsAs, isUnnamed: token === undefined };
+  return { isMember: true, user: undefined, token, actsAs };
 }
 
 /**

@@ -260,8 +260,6 @@ export interface Claims {
   readonly token: string | undefined;
   /** The user to whose rights the caller, which has all rights, confines itself. */
   readonly actsAs?: string | undefined;
-  /** Whether the caller has shown no credentials, and counts as a member only because the server asks for none. */
-  readonly isUnnamed?: boolean;
   /** Whether the caller has connected without TLS to a server in its transition to TLS. */
   readonly isPlain?: boolean;
   /** The ID of the loader that the caller claims to be. That gives it no rights that it lacks otherwise. */

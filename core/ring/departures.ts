@@ -1,19 +1,10 @@
 /** The ring's record of the members that are drained or given up, and the rule for who may leave. */
 
-import { supports } from "./features.ts";
 import { withoutMember } from "./placement.ts";
 import { type Departure, membersOf, type NodeRef, type Ring, type RingMember } from "./ring.ts";
 
 /** The ring remembers this many former members, which bounds its size. */
 export const DEPARTURES_MAX = 256;
-
-/**
- * Whether the ring's level lets it record departures. A cluster whose machines are ZooKeeper's voters does so from a
- * lower level on.
- */
-export function recordsDrains(ring: Ring, hasVoters: boolean): boolean {
-  return supports(ring, hasVoters ? "departures" : "storedDrains");
-}
 
 /** Whether an operator has removed the node. It may still be handing its data over. */
 export function isDrained({ departed = [] }: Ring, id: string): boolean {

@@ -1,6 +1,6 @@
 /**
  * The rule for when a machine's file overrides what the cluster has stored. It holds for `user` lines, the password and
- * `maxmemory` alike. Only a lone server is exempt: as Redis does, it applies its whole file at each start.
+ * `maxmemory` alike. Only a standalone server is exempt: as Redis does, it applies its whole file at each start.
  */
 
 /** One setting in a machine's file. */

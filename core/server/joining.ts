@@ -28,7 +28,7 @@ interface JoinOptions {
 }
 
 export interface PeersOptions
-  extends JoinOptions, Omit<PeerOptions, "zooKeeper" | "secrets" | "loneRing" | "failed" | "retired"> {
+  extends JoinOptions, Omit<PeerOptions, "zooKeeper" | "secrets" | "standaloneRing" | "failed" | "retired"> {
   readonly prepareZooKeeper: () => Promise<PeerOptions["zooKeeper"]>;
 }
 
@@ -49,12 +49,12 @@ export async function joinPeers(options: PeersOptions, started: Started): Promis
     );
   }
   secrets.keepIn(world.disk, directory, files.isMember());
-  const loneRing = loneRingOf(options);
+  const standaloneRing = standaloneRingOf(options);
   const peer = new Peer({
     ...options,
     secrets,
     zooKeeper: await options.prepareZooKeeper(),
-    loneRing: loneRing === undefined ? undefined : parseRing(loneRing),
+    standaloneRing: standaloneRing === undefined ? undefined : parseRing(standaloneRing),
     checkFounding: async () =>
       await checkFounding?.().catch((error) => {
         started.fail(error);
@@ -80,8 +80,8 @@ export async function joinEnsemble(options: EnsembleOptions, started: Started): 
   void shared.run();
   const coordination = { coordinator, rotateSecret: () => shared.rotate() };
   if (files.isMember()) return coordination;
-  await found(coordinator, { ...peers, root: config.root, ring: loneRingOf(options) }, world);
-  // A lone server that the cluster refuses, for having other data, can still start alone.
+  await found(coordinator, { ...peers, root: config.root, ring: standaloneRingOf(options) }, world);
+  // A standalone server that the cluster refuses, for having other data, can still start alone.
   using directories = await Directories.check(world, config, [`${directory}/node`]);
   await directories.join(coordinator);
   files.save();
@@ -89,7 +89,7 @@ export async function joinEnsemble(options: EnsembleOptions, started: Started): 
 }
 
 /** The ring document that the directory had when it ran alone. */
-function loneRingOf({ world, config, directory }: JoinOptions): string | undefined {
+function standaloneRingOf({ world, config, directory }: JoinOptions): string | undefined {
   const saved = (root: string) =>
     readSavedNode(world.disk, `${directory}/coordinator`, pathsBelow(root).ring)?.data;
   return saved(config.root) ?? saved(SETTINGS.root.default);

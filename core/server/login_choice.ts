@@ -7,7 +7,6 @@ import { defaultUserOf, storedDefault } from "../acl/passwords.ts";
 import { Acl, userWith } from "../acl/rules.ts";
 import { DIGEST_DIGITS, digestsOf } from "../acl/superseded.ts";
 import { DEFAULT_USER } from "../platform/password.ts";
-import { supports } from "../ring/features.ts";
 import { historyOf, revocationOf, supersededIn } from "../ring/login_history.ts";
 import type { Ring } from "../ring/ring.ts";
 import type { PastUser } from "../../proto/gen/kv/v1/ring.ts";
@@ -117,7 +116,7 @@ function takesPassword(start: Start, ring: Ring, isExempt: boolean): boolean {
     isSpent: revocationOf(ring, passwordHash)?.isByCommand === true,
     // A machine must move to a valid password in any case, or it would keep its former one valid.
     isOvertaken: precedesRevocation && !isValid,
-    // The servers of an older ring have passwords that it does not list.
-    wasEverSet: ring.passwords !== undefined || !supports(ring, "passwords"),
+    // A ring with a partial history may come from a cluster whose password only its servers knew.
+    wasEverSet: ring.passwords !== undefined || historyOf(ring).isPartial,
   });
 }

@@ -27,7 +27,7 @@ export interface LoginRecord {
   /** The digest of each declared user's line, by name. */
   readonly users: ReadonlyMap<string, string>;
   readonly password: string | undefined;
-  /** The users whose `user` lines a lone server has not applied since it was restored from an archive. */
+  /** The users whose `user` lines a standalone server has not applied since it was restored from an archive. */
   readonly overruled: ReadonlySet<string>;
 }
 

@@ -1,4 +1,4 @@
-/** What differs between a lone server and one of several machines. */
+/** What differs between a standalone server and one of several machines. */
 
 import type { Started } from "./started.ts";
 import type { Coordinator } from "../coordination/coordinator.ts";
@@ -22,7 +22,7 @@ export interface Machine {
 export interface Coordination {
   readonly coordinator: Coordinator;
   readonly peer?: Peer;
-  /** The former membership of a lone server that still listens where it did as a member. */
+  /** The former membership of a standalone server that still listens where it did as a member. */
   readonly former?: FormerMember;
   /** Replaces the machines' secret. `tlsEndId` is given if that is for the end of a transition to TLS. */
   readonly rotateSecret?: (call: Call, tlsEndId?: string) => Promise<void>;

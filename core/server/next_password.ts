@@ -10,7 +10,6 @@ import { editing } from "../acl/users.ts";
 import { binaryFromText } from "../platform/bytes.ts";
 import { messageOf } from "../platform/errors.ts";
 import type { Cancel } from "../platform/ports.ts";
-import { supports } from "../ring/features.ts";
 import { revocationOf } from "../ring/login_history.ts";
 import type { Ring } from "../ring/ring.ts";
 import type { ConfiguredPassword } from "../../proto/gen/kv/v1/admin.ts";
@@ -71,7 +70,7 @@ export class NextPassword {
     const { parts, file } = this;
     const { ring } = parts.node;
     // The machine's present password is announced first.
-    if (ring?.passwords === undefined || !supports(ring, "loginHistory")) return;
+    if (ring?.passwords === undefined) return;
     const text = file.read();
     const next = passwordOf(binaryFromText(text));
     if (next.hash === this.#settled) return;

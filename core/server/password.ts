@@ -6,7 +6,6 @@ import { withConfigured } from "../acl/passwords.ts";
 import { editing } from "../acl/users.ts";
 import { messageOf } from "../platform/errors.ts";
 import type { Cancel } from "../platform/ports.ts";
-import { supports } from "../ring/features.ts";
 import type { Ring } from "../ring/ring.ts";
 import type { ConfiguredPassword } from "../../proto/gen/kv/v1/admin.ts";
 
@@ -14,7 +13,7 @@ const POLL_MS = 1000;
 
 /** Whether this machine must announce its `requirepass` to the master, because that would change the ring. */
 export function needsAnnouncement(ring: Ring, configured: ConfiguredPassword): boolean {
-  return supports(ring, "passwords") && withConfigured(ring, configured) !== ring;
+  return withConfigured(ring, configured) !== ring;
 }
 
 /**

@@ -19,7 +19,6 @@ import { known } from "../platform/assert.ts";
 import { KvError, quietly, reasonOf } from "../platform/errors.ts";
 import { DEFAULT_USER, hashOfPassword } from "../platform/password.ts";
 import type { Cancel, Disk } from "../platform/ports.ts";
-import { supports } from "../ring/features.ts";
 import { historyOf } from "../ring/login_history.ts";
 import type { Ring } from "../ring/ring.ts";
 import type { ChangeUserRequest, ConfiguredPassword } from "../../proto/gen/kv/v1/admin.ts";
@@ -204,8 +203,7 @@ export class DeclaredUsers {
     const lines = [...taken]
       .map((name) => ({ ...pastUserOf(name, now), changedAtMs: declared.get(name)?.editedAtMs }))
       .filter(({ name, line }) => past.get(name) !== line);
-    const hasNews = changed.length + dropped.length > 0 ||
-      (lines.length > 0 && supports(ring, "loginHistory"));
+    const hasNews = changed.length + dropped.length + lines.length > 0;
     if (!hasNews && configured === undefined) return undefined;
     return { ...requestFor(changed, dropped, configured), file: { lines, historyVersion: history.version } };
   }
@@ -302,7 +300,7 @@ function isTemporary(error: KvError): boolean {
 
 /**
  * Returns which users and password this start will apply from the machine's files, as far as is known while it loads
- * its data. Without a ring, or while a new cluster is being filled, the login history is unknown, and only a lone
+ * its data. Without a ring, or while a new cluster is being filled, the login history is unknown, and only a standalone
  * server can go by its file.
  */
 function earlyChoice(early: EarlyState, ring: Ring | undefined): Omit<LoginChoice, "overruled"> {

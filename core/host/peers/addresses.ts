@@ -37,7 +37,7 @@ export function addressBeside(redisAddress: Address, kind: "node" | "master"): A
 }
 
 /**
- * Assigns a ZooKeeper ID to each machine of `--peers`, as release 0.4 does. An ID depends neither on the order of the
+ * Assigns a ZooKeeper ID to each machine of `--peers`, as a stored ensemble of 0.4 has them. An ID depends neither on the order of the
  * list nor, unless IDs collide, on the other machines.
  */
 export function listedVotersOf(all: readonly Address[]): Voter[] {

@@ -1,4 +1,4 @@
-/** Turns the directory of one machine of several into that of a lone server, after `kv admin keep-only` or `recover --alone`. */
+/** Turns the directory of one machine of several into that of a standalone server, after `kv admin keep-only` or `recover --alone`. */
 
 import { rmSync } from "node:fs";
 import type { Plan } from "../server/plan.ts";
@@ -24,7 +24,7 @@ const ANY_REPLICA = { lastEpoch: 0, lastLsn: 0, unusable: "" };
  * Gives the directory an embedded coordinator, with a ring that has only this node. The membership files are removed
  * last, so that a start after a crash repeats all steps.
  */
-export async function becomeLoneServer(plan: Plan, address: Address, by: string): Promise<void> {
+export async function becomeStandalone(plan: Plan, address: Address, by: string): Promise<void> {
   const { config, directory } = plan;
   const world = await realWorld(config, "recovery");
   const { clock, random, disk, log } = world;

@@ -186,8 +186,8 @@ export class RedisPort {
       handshakesMax: () => this.#parameters.get("maxclients"),
       refusal: encodeError("ERR max number of clients reached (the server is short of file descriptors)"),
     }, () => this.#needsLogin);
-    // During the load, only a lone server knows the primary.
-    this.#discover = this.#discoverSelf(() => Promise.resolve(this.#isLoneServer));
+    // During the load, only a standalone server knows the primary.
+    this.#discover = this.#discoverSelf(() => Promise.resolve(this.#isStandalone));
   }
 
   /** The address for Redis clients. Once the port is open, it has the port number that was really taken. */
@@ -230,8 +230,8 @@ export class RedisPort {
     const { accounts } = this.#listening;
     const readiness = new Readiness(accounts, servers, this.#transportOf(undefined), this.#world.log);
     this.#readiness = readiness;
-    // A lone server is its own owner.
-    if (this.#isLoneServer) return;
+    // A standalone server is its own owner.
+    if (this.#isStandalone) return;
     this.#listening.outageWatch.start(() => readiness.reachesOwner(), this.options.config.timeoutMs);
   }
 
@@ -257,12 +257,12 @@ export class RedisPort {
     return this.options.server?.declared.isNeeded ? true : undefined;
   }
 
-  get #isLoneServer(): boolean {
+  get #isStandalone(): boolean {
     return this.options.server !== undefined && !this.options.hasOthers;
   }
 
   get #placement(): Placement {
-    if (this.#isLoneServer) return "standalone";
+    if (this.#isStandalone) return "standalone";
     return this.options.hasOthers || this.options.isInNode ? "node" : "proxy";
   }
 
@@ -345,7 +345,7 @@ export class RedisPort {
     const declared = server?.declared ?? loginsOfPassword(this.#password);
     const starting = startLoading(this.#settings(), {
       logins: { ...declared, isNeeded: declared.isNeeded || this.#password !== undefined },
-      isAlone: this.#isLoneServer,
+      isAlone: this.#isStandalone,
       // While the stage of a transition is not known, the cluster may be one that has only TLS.
       hasUsers: () => this.#hasUsersWithTls && !this.certificates?.transition?.hasPlainClients,
       progress: server?.progress,

@@ -37,7 +37,7 @@ async function writeInto(
     throw new KvError("refused", `${problem}. kv export --format rdb saves what it can`);
   };
   let size = 0;
-  const { isOfOneMoment } = await writeRdb({
+  await writeRdb({
     client,
     scratch,
     pacer: new TidyPacer(systemClock, SLICE_MS, signal),
@@ -49,7 +49,6 @@ async function writeInto(
       size += bytes.length;
     },
   });
-  if (!isOfOneMoment) refuse("the cluster has older servers, which cannot give a snapshot of one moment");
 }
 
 /**

@@ -6,10 +6,7 @@ import { joinAddress, splitAddress } from "../../platform/address.ts";
 import type { Address } from "../../platform/ports.ts";
 import type { Endpoint } from "../../../proto/gen/kv/v1/kv.ts";
 
-/**
- * The Redis address that the status shows, and that nodes of release 0.4 send clients to. Undefined if clients are sent
- * to the address at which they asked.
- */
+/** The Redis address that the status shows. Undefined if clients are sent to the address at which they asked. */
 export function announcedAddress(plan: Plan, machine: Machine): Address | undefined {
   const { host, port } = dataEndpoint(plan, machine);
   return host === "" ? undefined : joinAddress({ host, port });

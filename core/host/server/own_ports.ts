@@ -1,4 +1,4 @@
-/** Carries the restrictions of the Redis port over to kv's own ports and to the console. */
+/** Carries the restrictions of the Redis port over to the gRPC ports and to the console. */
 
 import { isIP } from "node:net";
 import { hasPeers } from "./machine.ts";
@@ -26,7 +26,7 @@ export class OwnPorts {
   }
 
   /**
-   * Notes that the cluster has stored the users that the server's files declare. Until then, kv's own ports demand a
+   * Notes that the cluster has stored the users that the server's files declare. Until then, the gRPC ports demand a
    * login as a precaution if those files restrict the default user.
    */
   usersApplied(): void {

@@ -28,10 +28,7 @@ export function keepTlsStage({ config, credentials, directory, io }: Plan): void
   const transition = transitionOf(config);
   transition?.onChange(() => {
     if (transition.mayHavePlainClients) return;
-    io.err(
-      "warning: tlsTransition has no effect, because this cluster accepts only TLS, or has not finished its upgrade " +
-        "to kv 0.9. Remove the setting. If the cluster had no TLS, also remove --tls until the upgrade has finished",
-    );
+    io.err("warning: tlsTransition has no effect, because this cluster accepts only TLS. Remove the setting");
   });
   if (saved !== undefined) {
     transition?.advanceTo(isTlsStage(saved) && saved !== "transition" ? saved : "ending");

@@ -2,7 +2,6 @@
 
 import { type Evidence, type Finding, isOutdone } from "../fitness.ts";
 import type { Inspection } from "../view.ts";
-import type { Feature } from "../../ring/features.ts";
 import { slotsToCatchUp } from "../../ring/placement.ts";
 import { IN_SYNC_MIN_WITHOUT_SICK, type Straggling } from "../../ring/ring.ts";
 
@@ -18,8 +17,6 @@ const LAGS_PER_DELAY = 4;
 /** Looks for one cause of slowness. `own` is the report of the node that it judges. */
 export interface StragglerCheck {
   readonly cause: Straggling;
-  /** The feature that a ring needs to name the cause. */
-  readonly feature: Feature;
   /** How long a member must fail the check before it is unfit. */
   readonly afterMs: number;
   /** Whether the node may be slow, so that all nodes should measure what `find` needs. */

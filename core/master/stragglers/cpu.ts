@@ -20,7 +20,6 @@ const MORE_TIMES = 3;
 /** Finds a starved node. It waits less than the other checks, because the probes have taken seconds already. */
 export const SLOW_CPU: StragglerCheck = {
   cause: "slow-cpu",
-  feature: "stragglerMarks",
   afterMs: 2000,
   suspects: lags,
   find,

@@ -22,7 +22,6 @@ const RECOVERED_MEDIAN_MS = 16;
 /** Finds a disk of which some fsyncs take very long, or most take rather long. */
 export const SLOW_DISK: StragglerCheck = {
   cause: "slow-disk",
-  feature: "unfitMembers",
   afterMs: LASTING_MS,
   suspects: (own, evidence) => (own.disk?.syncMs ?? 0) >= SLOW_SYNC_MS || hasSlowMedian(own, evidence),
   find: (own, evidence) => worseOf(findByMean(own, evidence), findByMedian(own, evidence)),

@@ -28,7 +28,6 @@ const STEPS_PER_ACK = 4;
 /** Finds a node that is slow to reach for all others, and a follower that is slow to reach for its owner. */
 export const SLOW_LINK: StragglerCheck = {
   cause: "slow-link",
-  feature: "stragglerMarks",
   afterMs: LASTING_MS,
   suspects: (own, evidence) => slowDelayMs(own, evidence) > 0,
   find,

@@ -1,13 +1,11 @@
 /** Finds the _stragglers_: nodes that are much slower than the other replicas of their slots. */
 
-import type { StragglerCheck } from "./comparison.ts";
 import { SLOW_CPU, toProbeCpus } from "./cpu.ts";
 import { SLOW_DISK } from "./disk.ts";
 import { SLOW_LINK } from "./network.ts";
 import type { Check, Evidence } from "../fitness.ts";
 import { answerOf, type Inspections } from "../view.ts";
 import type { Config } from "../../platform/config.ts";
-import { supports } from "../../ring/features.ts";
 import { IN_SYNC_MIN_WITHOUT_SICK, isStraggler, membersOf } from "../../ring/ring.ts";
 
 /** The checks, in order of precedence. A lack of CPU time comes first, since it delays fsyncs and replies too. */
@@ -31,7 +29,7 @@ export class Stragglers {
     cause: check.cause,
     afterMs: check.afterMs,
     find: (ref, evidence) => {
-      if (!this.#applies(check, evidence)) return "fit";
+      if (!this.#applies(evidence)) return "fit";
       const own = answerOf(evidence.known, ref) ?? answerOf(this.overdue(), ref);
       return own === undefined ? "unclear" : check.find(own, evidence);
     },
@@ -45,7 +43,7 @@ export class Stragglers {
 
   /** The measurements that the checks need now. */
   probes(evidence: Evidence): Probes {
-    const checks = CHECKS.filter((check) => this.#applies(check, evidence));
+    const checks = this.#applies(evidence) ? CHECKS : [];
     const members = membersOf(evidence.ring);
     const reports = members.flatMap(({ ref }) =>
       answerOf(evidence.known, ref) ?? answerOf(this.overdue(), ref) ?? []
@@ -58,8 +56,8 @@ export class Stragglers {
     return { isComparing, cpus: new Set(cpus.map(({ ref }) => ref.id)) };
   }
 
-  #applies({ feature }: StragglerCheck, { ring }: Evidence): boolean {
+  #applies({ ring }: Evidence): boolean {
     const replicas = Math.min(ring.copies, ring.nodes.length + ring.standbys.length);
-    return this.setting === "step-aside" && supports(ring, feature) && replicas > IN_SYNC_MIN_WITHOUT_SICK;
+    return this.setting === "step-aside" && replicas > IN_SYNC_MIN_WITHOUT_SICK;
   }
 }

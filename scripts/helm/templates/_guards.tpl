@@ -68,10 +68,6 @@
 {{- if and $values.tlsTransition $hadTls (not $wasInTransition) (not $isRolling) }}
 {{- fail "this release has TLS already, and tlsTransition is only for turning it on. Upgrade with --set tlsTransition=false" }}
 {{- end }}
-{{- /* The chart of kv 0.8 lacks the annotation. */}}
-{{- if and $values.tlsTransition (not $hadTls) (not (dig "metadata" "annotations" "kv/chart" "" (last .))) }}
-{{- fail "TLS can be turned on only when all pods run kv 0.9. Upgrade without tlsSecret and tlsTransition first" }}
-{{- end }}
 {{- if and $hasPeers $values.tlsSecret (not $values.tlsTransition) }}
 {{- if not $hadTls }}
 {{- fail "pods with TLS cannot talk to those without it. Upgrade with --set tlsTransition=true first, and set that to false when the clients use TLS" }}

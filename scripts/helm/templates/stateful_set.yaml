@@ -39,7 +39,7 @@ spec:
           image: {{ $values.image | quote }}
           imagePullPolicy: {{ $values.imagePullPolicy }}
           {{- if eq (int $values.replicas) 1 }}
-          # A further pod of `kubectl scale` would be a second lone server, with other data, behind the same Service.
+          # A further pod of `kubectl scale` would be a second standalone server, with other data, behind the same Service.
           command:
             - sh
             - -c

@@ -44,7 +44,6 @@ async function attack(transport: Transport, to: Address, ref: { id: string; inca
   return {
     ...forged === undefined ? {} : { offerRing: await ask(cluster.offerRing, forged) },
     giveUp: await ask(cluster.giveUp, { node: ref, slots: [0], epochs: [2 ** 53 - 1] }),
-    leave: await ask(cluster.leave, { node: ref }),
     drain: await ask(admin.drain, { node: ref }),
     copies: await ask(admin.copies, { node: ref, slots: all }),
     get: await ask(kv.get, { key, passedOn: undefined }),

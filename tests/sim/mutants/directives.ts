@@ -56,13 +56,6 @@ const HISTORY = mutantsOf("core", { test: "tests/unit/acl/login_history_test.ts"
     "an old ACL file brings back the former password",
   ],
   [
-    "an upgraded ring claims a whole history",
-    "master/members.ts",
-    "loginHistory: historyOf(ring)",
-    "loginHistory: undefined",
-    "an old file revives a user who was removed before the upgrade",
-  ],
-  [
     "a restore takes a revoked password",
     "acl/login_change.ts",
     "if (isRevoked &&",

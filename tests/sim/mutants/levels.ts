@@ -14,11 +14,18 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
       "an older member acknowledges records that it cannot apply",
     ],
   ]),
-  ...mutantsOf("core", { test: "tests/unit/ring/features_test.ts", filter: "lacks the machines" }, [[
-    "levels: a server without a ring trusts as 0.4 did",
+  ...mutantsOf("core", { test: "tests/unit/acl/passwords_test.ts", filter: "lacks the machines" }, [[
+    "levels: a server without a ring gives keys to a caller without the secret",
     "cluster/credentials.ts",
-    "featuresOf(this.rings.ring ?? ASSUME_NEWEST).passwords",
-    "featuresOf(this.rings.ring ?? { level: 0 }).passwords",
+    ' && purpose !== "keys"',
+    "",
     "a caller without the secret reads keys while a server starts",
+  ]]),
+  ...mutantsOf("core", { test: "tests/unit/acl/login_history_test.ts", filter: "without a record" }, [[
+    "levels: a raised ring counts as one that never had a password",
+    "server/login_choice.ts",
+    "ring.passwords !== undefined || historyOf(ring).isPartial",
+    "ring.passwords !== undefined",
+    "a file's password overrides the cluster's",
   ]]),
 ];

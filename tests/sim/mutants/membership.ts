@@ -266,13 +266,6 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
     "return canHave(",
     "acknowledged writes are lost",
   ]]),
-  ...mutantsOf("core", { test: "tests/unit/node/leaving_test.ts" }, [[
-    "only the drain of a voter is recorded",
-    "master/removal.ts",
-    "recordsDrains(ring, policy?.hasVoters === true)",
-    "policy?.hasVoters === true",
-    "a restart cancels a drain, and a drained node joins again",
-  ]]),
   ...mutantsOf("core", { test: "tests/unit/node/displaced_test.ts" }, [[
     "the master refuses a node whose cluster was lost",
     "master/foreign.ts",

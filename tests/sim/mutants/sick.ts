@@ -104,12 +104,6 @@ export const SICK_MUTANTS: readonly Mutant[] = [
     "ackMs - STEPS_PER_ACK * stepMs",
     "ackMs - stepMs",
     "a replica in another region leaves the in-sync set",
-  ], [
-    "straggler: a cause is written before all servers know it",
-    "stragglers.ts",
-    "supports(ring, feature)",
-    "true",
-    "servers disagree on the placement during an upgrade",
   ]]),
   ...mutantsOf("core", { test: "tests/unit/tests/slow_test.ts", filter: "late packets to it" }, [[
     "straggler: writes go on waiting for a node behind a slow link",

@@ -25,13 +25,6 @@ const OF_RULES = mutantsOf("core", { test: "tests/unit/tls/transition_test.ts" }
     "a cluster with TLS admits plain callers during its upgrade",
   ],
   [
-    "transition: the end of an upgrade opens it",
-    "master/members.ts",
-    "reachesTlsLevel && requiresTls",
-    "false",
-    "a cluster with TLS admits plain callers at a machine that starts just then",
-  ],
-  [
     "transition: the setting alone opens the Redis port",
     "tls/transition.ts",
     "this.#stage !== undefined && this.mayHavePlainClients",

@@ -77,8 +77,6 @@ function messageLines({ from, to, path, reply, message }: Sent, names: Names): L
     ? [[`suspects ${names.of((message as SuspectRequest).suspect)}`, undefined]]
     : method === "Inspect" && reply
     ? inspected(message as InspectReply)
-    : method === "Leave" && !reply
-    ? [["wants to leave", undefined]]
     : [];
   return lines.map(([text, slot]) => [about + text, slot]);
 }

@@ -6,9 +6,7 @@ import { reasonOf } from "../../../core/platform/errors.ts";
 import { defaultUserOf, passwordOf } from "../../../core/acl/passwords.ts";
 import { Acl } from "../../../core/acl/rules.ts";
 import { editing } from "../../../core/acl/users.ts";
-import { withLevel } from "../../../core/master/members.ts";
 import { ringFromJson, ringToJson } from "../../../core/ring/document.ts";
-import { FEATURES, LEVEL } from "../../../core/ring/features.ts";
 import {
   CHANGED_USERS_MAX,
   historyOf,
@@ -16,6 +14,7 @@ import {
   savedLoginsOf,
   SUPERSEDED_MAX,
   supersededIn,
+  UNKNOWN_HISTORY,
 } from "../../../core/ring/login_history.ts";
 import { asMember, createRing, type Ring } from "../../../core/ring/ring.ts";
 import { declarationsOf } from "../../../core/server/declarations.ts";
@@ -43,9 +42,9 @@ function start(password: string, isChanged: boolean, restored?: SavedLogins): Ch
   return { ...editing([]), passwords: { added: [], configured, restored } };
 }
 
+/** The ring as it is raised from a level that kept no history. */
 function upgraded(ring: Ring): Ring {
-  const registered = [{ ...MEMBER, level: LEVEL }];
-  return withLevel({ ring, registered } as unknown as Parameters<typeof withLevel>[0]) as Ring;
+  return { ...ring, loginHistory: UNKNOWN_HISTORY };
 }
 
 /** The users that an empty machine with lines for these would set. */
@@ -61,16 +60,14 @@ function validAfterRestore(source: Ring, password: string): string[] {
   return ["old", "new", "own"].filter((each) => acl.accepts(each));
 }
 
-Deno.test("login history: a user that is removed during an upgrade stays removed", () => {
-  const mixed = { ...NEW, level: FEATURES.changeTimes.level - 1 };
-  const removed = after(mixed, editing([{ name: "shop" }]), editing([{ name: "shop", remove: true }]));
+Deno.test("login history: a user that is removed stays removed", () => {
+  const removed = after(NEW, editing([{ name: "shop" }]), editing([{ name: "shop", remove: true }]));
   assertEquals(takenOf(removed, "shop", "mail"), ["mail"]);
 });
 
 Deno.test("login history: where it is incomplete, an empty machine sets no user", () => {
   assertEquals(takenOf(NEW, "shop"), ["shop"]);
-  assertEquals(takenOf({ ...NEW, level: 5 }, "shop"), []);
-  assertEquals(takenOf(upgraded({ ...NEW, level: 5 }), "shop"), []);
+  assertEquals(takenOf(upgraded(NEW), "shop"), []);
   const names = Array.from({ length: REMOVED_USERS_MAX + 1 }, (_, i) => `user${i}`);
   const churned = after(
     NEW,
@@ -82,17 +79,18 @@ Deno.test("login history: where it is incomplete, an empty machine sets no user"
 });
 
 Deno.test("login history: an empty machine sets the default user only if that has had no password", () => {
-  const old = { ...NEW, level: 5 };
-  assertEquals(takenOf(upgraded(old), "default"), ["default"]);
-  assertEquals(takenOf(upgraded(after(old, start("old", true), start("new", true))), "default"), []);
+  assertEquals(takenOf(upgraded(NEW), "default"), ["default"]);
+  assertEquals(takenOf(upgraded(after(NEW, start("old", true), start("new", true))), "default"), []);
   const restoredFrom = (source: Ring) => after(NEW, start("own", false, savedLoginsOf(source)));
   assertEquals(takenOf(restoredFrom(NEW), "default"), ["default"]);
   assertEquals(takenOf(restoredFrom(after(NEW, start("old", true), start("new", true))), "default"), []);
 });
 
-Deno.test("login history: a ring of release 0.5 gets none", () => {
-  const ring = after({ ...NEW, level: 5 }, start("old", true), start("new", true));
-  assertEquals(ring.loginHistory, undefined);
+Deno.test("login history: where it is incomplete, the password of a machine without a record is not taken", () => {
+  const { hash } = passwordOf("file");
+  const start = { isAlone: false, before: undefined, now: recordOf([], "file"), declared: new Map() };
+  const takesPassword = (ring: Ring) => chooseLogins({ ...start, passwordHash: hash }, ring).takesPassword;
+  assertEquals([takesPassword(NEW), takesPassword(upgraded(NEW))], [true, false]);
 });
 
 Deno.test("login history: a change that was decided by an older one is refused", () => {
@@ -112,11 +110,11 @@ Deno.test("login history: a restore takes a new password, and the source's in pl
 });
 
 Deno.test("login history: a machine supplies a password that was revoked before the upgrade", () => {
-  const rotated = upgraded(after({ ...NEW, level: 5 }, start("old", true), start("new", true)));
+  const rotated = upgraded(after(NEW, start("old", true), start("new", true)));
   assertEquals(validAfterRestore(after(rotated, start("old", false)), "old"), ["new"]);
 });
 
-Deno.test("login history: it keeps a bounded number of times and revocations, and none below level 7", () => {
+Deno.test("login history: it keeps a bounded number of times and revocations", () => {
   const names = Array.from({ length: CHANGED_USERS_MAX + 10 }, (_, i) => `user${i}`);
   const changes = ["on", "off"].map((rule) =>
     editing(names.map((name) => ({ name, rules: [rule, "nopass"] })))
@@ -125,5 +123,4 @@ Deno.test("login history: it keeps a bounded number of times and revocations, an
   assertEquals(history.users.length, CHANGED_USERS_MAX);
   assertEquals(supersededIn(history).size, SUPERSEDED_MAX);
   assertEquals(history.isPartial, false);
-  assertEquals(after({ ...NEW, level: 6 }, ...changes).loginHistory, undefined);
 });

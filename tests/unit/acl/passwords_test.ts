@@ -12,7 +12,6 @@ import { KvError } from "../../../core/platform/errors.ts";
 import { actingToken, tokenOfPassword } from "../../../core/platform/password.ts";
 import { MEMBER } from "../../../core/platform/ports.ts";
 import { ringFromJson, ringToJson } from "../../../core/ring/document.ts";
-import { FEATURES } from "../../../core/ring/features.ts";
 import { asMember, createRing, type Ring } from "../../../core/ring/ring.ts";
 import type { ChangeUserRequest } from "../../../proto/gen/kv/v1/admin.ts";
 
@@ -54,10 +53,6 @@ class Cluster {
     const rules = text.split(" ");
     const edit = { name, rules: rules.map(hashed), initial: name === "default" ? OPEN_DEFAULT : undefined };
     this.#change({ ...editing([edit]), passwords: { added: passwordsIn(name, rules) } });
-  }
-
-  setLevel(level: number): void {
-    this.#adopt({ ...this.ring, level });
   }
 
   setRequirepass(password: string): void {
@@ -163,7 +158,7 @@ Deno.test("passwords: that of a machine which has left ends only in favor of a l
   assertEquals(cluster.valid, everywhere("new"));
 });
 
-Deno.test("passwords: only the requirepass opens the own port for a restricted default user", () => {
+Deno.test("passwords: only the requirepass opens the gRPC port for a restricted default user", () => {
   const cluster = new Cluster("old");
   cluster.setUser(">new -flushall");
   assertEquals(cluster.valid, ["old,new", "old", "old,new"]);
@@ -177,7 +172,7 @@ Deno.test("passwords: a replaced default user does not shut the tools out", () =
   assertEquals(cluster.valid, ["new", "old", "old,new"]);
 });
 
-Deno.test("passwords: a first one closes the own port, until the default user needs none again", () => {
+Deno.test("passwords: a first one closes the gRPC port, until the default user needs none again", () => {
   const cluster = new Cluster(undefined);
   assert(cluster.admits(undefined));
   cluster.setUser(">new");
@@ -216,7 +211,7 @@ const BARRIER = { barrier: "the Redis port is a Unix socket", needsLogin: false 
 const HELLO = "/kv.v1.Peers/Hello";
 const CHANGE_USER = "/kv.v1.Admin/ChangeUser";
 
-Deno.test("own port: a default user that is off, or has only a hash, closes it to all but the operator", () => {
+Deno.test("gRPC port: a default user that is off, or has only a hash, closes it to all but the operator", () => {
   for (const rules of ["off", hashed(">new")]) {
     const cluster = new Cluster(undefined);
     cluster.setUser(rules);
@@ -229,7 +224,7 @@ Deno.test("own port: a default user that is off, or has only a hash, closes it t
   }
 });
 
-Deno.test("own port: a caller without a login has the rights of a restricted default user, and no other's", () => {
+Deno.test("gRPC port: a caller without a login has the rights of a restricted default user, and no other's", () => {
   const cluster = new Cluster(undefined);
   cluster.setUser("resetkeys ~app:* -@admin");
   cluster.setUser("on >pw ~* &* +@all", "root");
@@ -240,13 +235,13 @@ Deno.test("own port: a caller without a login has the rights of a restricted def
   assert(!cluster.admits("-", "/kv.v1.Replication/Replicate"));
 });
 
-Deno.test("own port: a login that the files ask for counts before the ring has it", () => {
+Deno.test("gRPC port: a login that the files ask for counts before the ring has it", () => {
   const cluster = new Cluster(undefined);
   cluster.credentials.restrict({ barrier: undefined, needsLogin: true });
   assert(!cluster.admits("-"));
 });
 
-Deno.test("own port: behind a barrier, no password but the operator's opens it", () => {
+Deno.test("gRPC port: behind a barrier, no password but the operator's opens it", () => {
   for (const password of [undefined, "old"]) {
     const cluster = new Cluster(password);
     cluster.credentials.restrict(BARRIER);
@@ -260,7 +255,14 @@ Deno.test("own port: behind a barrier, no password but the operator's opens it",
   }
 });
 
-Deno.test("own port: machines found a restricted cluster, which then needs an invitation", () => {
+Deno.test("gRPC port: without a ring, a caller who lacks the machines' secret gets no keys", () => {
+  const credentials = new Credentials(undefined, false);
+  credentials.restrict(BARRIER);
+  assert(credentials.trusts(undefined, "peers"));
+  assert(!credentials.trusts(undefined, "keys"));
+});
+
+Deno.test("gRPC port: machines found a restricted cluster, which then needs an invitation", () => {
   const cluster = new Cluster(undefined, false, new Credentials(undefined, false));
   const { secrets } = cluster.credentials;
   cluster.setUser("off");
@@ -272,7 +274,7 @@ Deno.test("own port: machines found a restricted cluster, which then needs an in
   assert(cluster.admits(new Credentials(undefined, false, undefined, SECRET).token(), HELLO));
 });
 
-Deno.test("own port: with TLS and a barrier, a token needs a certificate or a front end's voucher", () => {
+Deno.test("gRPC port: with TLS and a barrier, a token needs a certificate or a front end's voucher", () => {
   const cluster = new Cluster(undefined, true);
   const { access, credentials } = cluster;
   cluster.setUser("on >pw ~app:* +@all", "app");
@@ -282,13 +284,4 @@ Deno.test("own port: with TLS and a barrier, a token needs a certificate or a fr
   assert(!cluster.admits(credentials.vouchedFor("app:wrong")));
   assertEquals(cluster.caller(credentials.vouchedFor("app:pw")).name, "app");
   assertEquals(access.admit({ isMember: false, user: "app", token: undefined }, "/kv.v1.KV/Get").name, "app");
-});
-
-Deno.test("own port: beside servers that know no vouchers, none is shown or asked for", () => {
-  const cluster = new Cluster(undefined, true);
-  cluster.setUser("on >pw ~app:* +@all", "app");
-  cluster.setLevel(FEATURES.vouchers.level - 1);
-  cluster.credentials.restrict(BARRIER);
-  assertEquals(cluster.credentials.vouchedFor("app:pw"), "app:pw");
-  assert(cluster.admits("app:pw"));
 });

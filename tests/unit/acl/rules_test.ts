@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { newUnit } from "../../../core/keyspace/redis/unit.ts";
-import { checkUserChange, identify, usersShownTo } from "../../../core/acl/disclosure.ts";
+import { checkUserChange, usersShownTo } from "../../../core/acl/disclosure.ts";
 import { Permissions } from "../../../core/acl/permissions.ts";
 import { UserRights } from "../../../core/acl/rights.ts";
 import { Acl, userWith } from "../../../core/acl/rules.ts";
@@ -85,19 +85,6 @@ Deno.test("servers admit a password only with its name, and no user who is off",
     assert(!admits(users, { user: "u" }, `/kv.v1.${path}`));
   }
   assert(tokenOfPassword("pw") !== hashOfPassword("pw"));
-});
-
-Deno.test("a front end that knows no rules is turned away where they restrict", () => {
-  const older = { isMember: true, isUnnamed: true };
-  assert(admits([user("on nopass ~* &* +@all", "default"), user("on")], older));
-  for (const rule of ["off", ">pw", "-flushall"]) {
-    assert(!admits([user(`on nopass ~* &* +@all ${rule}`, "default")], older), rule);
-  }
-  assertThrows(() => identify(new UserRights(user("on ~* &* +@all -info")), {}, 1), KvError, "upgrade");
-  assertEquals(
-    identify(new UserRights({ name: "u", admin: false, tokenHash: "", rules: [] }), {}, 1).user,
-    "u",
-  );
 });
 
 Deno.test("hashes and changes of users are only for those with the command", () => {

@@ -221,7 +221,7 @@ Deno.test("status --output json reports who has forced an owner on slots", async
   const [, client] = lonely();
   const verdictLine = async () =>
     JSON.parse((await kv(client, ["status", "--output", "json"])).stdout.split("\n")[0]!);
-  assertEquals(Object.keys(await verdictLine()), ["verdict"]);
+  assertEquals(Object.keys(await verdictLine()), ["verdict", "level"]);
   const forced = [{ slots: [35], from: ref("b"), to: ref("s"), by: "alice", atMs: 1000, ringVersion: 7 }];
   client.ringChanges = { ...client.ringChanges, forced };
   assertEquals((await verdictLine()).forced, forced);

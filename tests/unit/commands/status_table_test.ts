@@ -30,7 +30,7 @@ Deno.test("status: a table that fits, and all details with --verbose", async () 
     await program(["status", ...flags], io, () => Promise.resolve(client));
     return io.stdout();
   };
-  const table = async (columns?: number) => (await status(columns)).split("\n").slice(-5, -1);
+  const table = async (columns?: number) => (await status(columns)).split("\n").slice(-6, -2);
   for (const columns of [undefined, 0, 200]) {
     assertEquals(await table(columns), [
       "ROLE     ADDRESS  STATE      SLOTS  KEYS  SIZE    REPLICAS  FOLLOWS  MEMORY  UP     VERSION",
@@ -40,6 +40,7 @@ Deno.test("status: a table that fits, and all details with --verbose", async () 
     ]);
   }
   assertEquals((await table(60))[0], "ROLE     ADDRESS  STATE      SLOTS  KEYS  SIZE    REPLICAS");
+  assertStringIncludes(await status(200), `\nring level ${(await client.ring()).level}\n`);
   assertStringIncludes(await status(200, "--verbose"), "data a:1 label 68, 1 of 2 slots served");
 
   client.servers = client.servers.with(0, {

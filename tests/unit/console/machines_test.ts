@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertMatch, assertNotMatch, assertStringIncludes } from "@std/assert";
 import { program } from "../../../commands/program.ts";
+import { AUTOMATIC_LEVEL } from "../../../core/ring/features.ts";
 import type { ClusterStatus, ServerStatus } from "../../../core/client/api.ts";
 import { ClusterView, memberNamed } from "../../../core/health/cluster_view.ts";
 import { healthOf } from "../../../core/health/health.ts";
@@ -129,6 +130,7 @@ Deno.test("machines: the status has one row for each, and leaves out an address 
     "replica  db2:9666  db2:6379  in sync  yes   active     -     -         -       1 min  0.1.0",
     "replica  db3:9666  db3:6379  in sync  yes   ready      -     -         -       1 min  0.1.0",
     "spare    db4:9666  db4:6379  idle     no    ready      -     -         -       1 min  0.1.0",
+    `ring level ${AUTOMATIC_LEVEL}`,
     "The cluster survives the loss of any one machine.",
     "",
   ]);

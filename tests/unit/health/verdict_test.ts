@@ -2,11 +2,7 @@
 
 import { assert, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { serverTable } from "../../../commands/status/table.ts";
-import { FULL_MEMORY } from "../../../core/master/memory.ts";
-import type { Inspection } from "../../../core/master/view.ts";
 import type { Config } from "../../../core/platform/config.ts";
-import { FEATURES } from "../../../core/ring/features.ts";
-import { keyOf, membersOf } from "../../../core/ring/ring.ts";
 import { runVerdictSeed } from "../../sim/verdict/run.ts";
 import { addressOf, type Node, Scene, setMemoryShare } from "../../sim/verdict/scene.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
@@ -201,19 +197,6 @@ Deno.test("full memory: a node that has stepped aside stops growing", async () =
   setMemoryShare(standby, 0.5);
   await scene.pass(90_000);
   assertEquals((await judged()).state, "healthy");
-});
-
-Deno.test("full memory: a ring that older servers must read gets no such mark", async () => {
-  const { scene, standby } = await start(2);
-  const { self } = standby.program!;
-  const reports = membersOf(scene.ring).map(({ ref }): [string, Inspection] => {
-    const memoryShare = ref.id === self.id ? 1.05 : 0.1;
-    return [keyOf(ref), { ref, memoryShare, stuck: false, unusable: new Set(), unconfirmed: new Set() }];
-  });
-  const findingAt = (level: number) =>
-    FULL_MEMORY.find(self, { ring: { ...scene.ring, level }, known: new Map(reports) });
-  assertEquals(findingAt(FEATURES.fullMemoryMarks.level), "unfit");
-  assertEquals(findingAt(FEATURES.fullMemoryMarks.level - 1), "unclear");
 });
 
 Deno.test("verdict: it agrees with a probe of every slot under drawn faults", async () => {

@@ -406,10 +406,5 @@ Deno.test(
     assertThrows(() => upgrade(transition, tls, "rolling"), Error, "may not have TLS yet");
     assertThrows(() => upgrade(tls, {}), Error, "cannot turn it off");
     assertThrows(() => upgrade(tls, transition), Error, "has TLS already");
-    assertThrows(
-      () => upgrade({}, transition, "1", { metadata: { name: "kv" } }),
-      Error,
-      "all pods run kv 0.9",
-    );
   },
 );

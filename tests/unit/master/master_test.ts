@@ -205,15 +205,13 @@ Deno.test("master: after a full restart, late owners are awaited and relisted", 
 Deno.test("master: the last data node may not leave, but other data nodes and standbys may", async () => {
   const world = await running(6, "s");
   const a = world.program("a");
-  await assertRejects(() => world.wait(a.leave()), KvError, "last data node");
+  await assertRejects(() => world.wait(a.drain()), KvError, "last data node");
   world.addNode("b", "data");
   await world.until("b has a label", () => world.ring!.nodes.length === 2);
   await world.until("a knows", () => a.rings.version === world.ring!.version);
-  await world.wait(a.membership.withdraw());
-  assertEquals((await world.wait(a.leave())).nodes.map(({ leaving }) => leaving), [true, false]);
+  assertEquals((await world.wait(a.drain())).nodes.map(({ leaving }) => leaving), [true, false]);
   const s = world.program("s");
-  await world.wait(s.membership.withdraw());
-  assertEquals((await world.wait(s.leave())).standbys.map(({ leaving }) => leaving), [true]);
+  assertEquals((await world.wait(s.drain())).standbys.map(({ leaving }) => leaving), [true]);
 });
 
 Deno.test("master: a rebalance is one write of the ring, and joins and leaves keep the shares even", async () => {
@@ -237,25 +235,9 @@ Deno.test("master: a rebalance is one write of the ring, and joins and leaves ke
   await world.until("d has a label", () => world.ring!.nodes.length === 4);
   assertEquals(shares(), [3, 3, 3, 4]);
   await world.until("b knows", () => world.program("b").rings.version === world.ring!.version);
-  await world.wait(world.program("b").membership.withdraw());
-  await world.wait(world.program("b").leave());
+  await world.wait(world.program("b").drain());
   assertEquals(shares(), [4, 4, 5]);
   assertEquals([(await ask(true)).assigned, shares()], [[], []]);
-});
-
-Deno.test("leaving: the last data node learns that it must keep its slots; one that has none may leave", async () => {
-  const world = await running(9, "s");
-  world.addNode("b", "data");
-  await world.until("b has a label", () => world.nodes.get("b")!.program?.rings.ring?.nodes.length === 2);
-  const leave = async (id: string) => {
-    const reason = await world.wait(world.program(id).membership.leave());
-    return [world.said.includes(`${id}: the node has left the cluster`), reason?.split(":")[0]];
-  };
-  assertEquals(await leave("b"), [true, undefined]);
-  assertEquals(await leave("a"), [false, "it is the last data node"]);
-  await world.until("b is off the ring", () => world.ring!.nodes.length === 1);
-  world.masters[0]!.kill("process");
-  assertEquals(await leave("s"), [false, "no master answers"]);
 });
 
 Deno.test("master: an inactive master replies that it is not in charge", async () => {
@@ -263,7 +245,7 @@ Deno.test("master: an inactive master replies that it is not in charge", async (
   const waiting = world.addMaster();
   await world.runMs(2000);
   const a = world.program("a");
-  const call = a.world.transport.call(waiting.program!.address, cluster.leave, { node: a.ref }, 1000);
+  const call = a.world.transport.call(waiting.program!.address, admin.drain, { node: a.ref }, 1000);
   const error = await assertRejects(() => world.wait(call), KvError);
   assertEquals(error.code, "unavailable");
 });
@@ -365,11 +347,14 @@ Deno.test("node: accepts no ring from the master of a cloned cluster, not even i
   const rings = new RingKeeper();
   rings.offer({ ...RING, writer: "copy:1" });
   await world.transport(copy!).listen("copy:1", (services) => {
-    services.unary(cluster.leave, () => ringToMessage({ ...RING, writer: "copy:1", version: 9 }));
+    services.unary(
+      cluster.propose,
+      () => ({ ring: ringToMessage({ ...RING, writer: "copy:1", version: 9 }), refused: [] }),
+    );
   });
   for (const knows of [false, true]) {
     const ports = { clock: new TestClock(), transport: world.transport(node!) };
-    await world.run(new MasterCalls(ports, rings, NODES[0]!.ref, () => knows).leave());
+    await world.run(new MasterCalls(ports, rings, NODES[0]!.ref, () => knows).propose([]));
     assertEquals(rings.version, knows ? 9 : 1);
   }
 });

@@ -152,12 +152,6 @@ Deno.test("raise: versions continue far above a backup's, and all slots keep the
   assertEquals(raised, { ...world.ring, versionsAbove: 6e9 + 7 });
   assert(withHigherVersions(raised, 5e9) === raised, "what lies there already stays");
   assertMatch(String(withHigherVersions(raised, Number.MAX_SAFE_INTEGER)), /the limit is 4503599627370496$/);
-  assertMatch(String(withHigherVersions({ ...world.ring, level: 1 }, 1)), /older version of kv/);
-  const levelAfter = (commonLevel: number) => {
-    const ring = withHigherVersions({ ...world.ring, level: 2 }, 1, commonLevel);
-    return typeof ring === "string" ? ring : ring.level;
-  };
-  assertEquals([0, 2, 3, 9].map(levelAfter), [2, 2, 3, 3], "small skips need every member to know them");
 });
 
 Deno.test("an empty request makes the master inspect nobody, so a slow node cannot hold it up", () => {

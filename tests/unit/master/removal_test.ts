@@ -4,7 +4,6 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { type Circumstances, withDrained, withDrainUndone, withOnly } from "../../../core/master/removal.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { DEPARTURES_MAX, hasLeft, isDrained, withDepartures } from "../../../core/ring/departures.ts";
-import { FEATURES } from "../../../core/ring/features.ts";
 import { membersOf, type Ring } from "../../../core/ring/ring.ts";
 import { Succession } from "../../../proto/gen/kv/v1/cluster.ts";
 import { cluster, type World } from "./world.ts";
@@ -71,14 +70,12 @@ Deno.test("drain: a node that was given up can be drained, and then stays out", 
   assertEquals(idsOf(world.settle().ring).toSorted(), ["a", "b", "c"]);
 });
 
-Deno.test("drain: it cannot be undone for a machine that has left, nor during an upgrade", () => {
+Deno.test("drain: it cannot be undone for a machine that has left", () => {
   const world = cluster(["a", "b"]);
   const { ref } = world.start("c", "data");
   world.settle();
   world.become(accepted(withDrained(circumstancesOf(world), ref)));
   assert(!isDrained(accepted(withDrainUndone(circumstancesOf(world), ref)), "c"));
-  const ring = { ...world.ring, level: FEATURES.storedDrains.level - 1 };
-  assertMatch(`${withDrainUndone({ ...circumstancesOf(world), ring }, ref)}`, /finish the upgrade/);
   assert(hasLeft(world.settle().ring, "c"));
   assertMatch(`${withDrainUndone(circumstancesOf(world), ref)}`, /cannot join again/);
 });

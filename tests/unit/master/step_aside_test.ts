@@ -1,7 +1,6 @@
 import { assert, assertEquals } from "@std/assert";
 import { type Check, type Finding, Fitness } from "../../../core/master/fitness.ts";
 import { ringFromJson, ringToJson } from "../../../core/ring/document.ts";
-import { FEATURES } from "../../../core/ring/features.ts";
 import { followersOf, placementOf } from "../../../core/ring/placement.ts";
 import { unfitnessOf } from "../../../core/ring/ring.ts";
 import { cluster, slotsOf, World } from "./world.ts";
@@ -84,14 +83,6 @@ Deno.test("a failover prefers a fit survivor, but takes an unfit one over none",
     world.kill(fit);
     assertEquals(world.settle().entry(0).owner?.id, unfit);
   }
-});
-
-Deno.test("no member is marked while an older server may read the ring", () => {
-  const world = threeNodes();
-  world.ring = { ...world.ring, level: FEATURES.unfitMembers.level - 1 };
-  world.living.get("c")!.registered = false;
-  world.unfit.set("a", "full-disk");
-  assert(!ringToJson(world.settle().ring).includes("unfit"));
 });
 
 Deno.test("a verdict needs a lasting finding, and each relapse doubles the time to recover", () => {

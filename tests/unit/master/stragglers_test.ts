@@ -5,7 +5,6 @@ import { Stragglers } from "../../../core/master/stragglers/stragglers.ts";
 import type { Inspection } from "../../../core/master/view.ts";
 import type { Config } from "../../../core/platform/config.ts";
 import { RECENT_MS, RecentDurations } from "../../../core/platform/recent_durations.ts";
-import { FEATURES } from "../../../core/ring/features.ts";
 import { createRing, keyOf, type Ring } from "../../../core/ring/ring.ts";
 
 /** What a node reports. Links are given by their peers: a round trip, and perhaps the time of an acknowledgement. */
@@ -83,8 +82,6 @@ Deno.test("stragglers: an owner or a follower is named with its cause, unless th
       assertEquals(judged(figures).probes.isComparing, true);
       assertEquals(judged(figures, RING, "stay"), judged({}));
       assertEquals(judged({ ...figures, [id]: { ...figures[id], minInSync: 3 } }).unfit, []);
-      const old = { ...RING, level: FEATURES.stragglerMarks.level - 1 };
-      assertEquals(judged(figures, old).unfit.length, cause === "slow-disk" ? 1 : 0);
     }
   }
 });

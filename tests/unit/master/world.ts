@@ -30,8 +30,9 @@ import {
   type Unfitness,
 } from "../../../core/ring/ring.ts";
 import { routing } from "../../../core/rpc/messages.ts";
+import { admin } from "../../../core/rpc/messages.ts";
 import { cluster as clusterPackage } from "../../../core/rpc/server_messages.ts";
-import { type LeaveRequest, Proposal, ProposalKind } from "../../../proto/gen/kv/v1/cluster.ts";
+import { Proposal, ProposalKind } from "../../../proto/gen/kv/v1/cluster.ts";
 import { Machine, type Program, type Surroundings } from "../../sim/machine.ts";
 import type { SimCoordinator } from "../../sim/world/coordinator.ts";
 import { SimEnsemble } from "../../sim/world/ensemble.ts";
@@ -112,9 +113,11 @@ export class FakeNode implements Program {
     return ringFromMessage(reply.ring!);
   }
 
-  async leave(request: LeaveRequest = { node: this.ref }): Promise<Ring> {
+  /** Asks the master to drain this node, and returns the ring that records that. */
+  async drain(): Promise<Ring> {
     const { writer } = this.rings.ring!;
-    return ringFromMessage(await this.world.transport.call(writer, clusterPackage.leave, request, 1000));
+    await this.world.transport.call(writer, admin.drain, { node: this.ref }, 1000);
+    return ringFromMessage(await this.world.transport.call(writer, admin.confirmRing, {}, 1000));
   }
 }
 

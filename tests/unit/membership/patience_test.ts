@@ -209,7 +209,7 @@ Deno.test("patience: five voters leave a slow one out, with its data, until the 
 Deno.test("patience: a slow machine that cannot follow keeps ZooKeeper's data", async () => {
   const fleet = new Fleet(11);
   const [, , slow] = await primaryFirst(fleet, await fleet.found());
-  // The others keep their short limits, as machines of release 0.8 do.
+  // The others keep their short limits.
   for (const host of fleet.hosts) {
     const zooKeeper = zooKeeperOf(host);
     const run = zooKeeper.start.bind(zooKeeper);

@@ -4,7 +4,6 @@ import { assertEquals, assertMatch, assertNotEquals, assertRejects } from "@std/
 import { Secrets } from "../../../core/cluster/secrets.ts";
 import { SharedSecret } from "../../../core/cluster/shared_secret.ts";
 import { KvError } from "../../../core/platform/errors.ts";
-import { FEATURES } from "../../../core/ring/features.ts";
 import type { Ring } from "../../../core/ring/ring.ts";
 import { SimClock } from "../../sim/world/clock.ts";
 import { SimCoordinator } from "../../sim/world/coordinator.ts";
@@ -12,11 +11,11 @@ import { SimEnsemble } from "../../sim/world/ensemble.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { Scheduler, SimProcess } from "../../sim/world/scheduler.ts";
 
-Deno.test("shared secret: it begins when all machines are upgraded, and a rotation ends it everywhere", async () => {
+Deno.test("shared secret: it begins with the first ring, and a rotation ends it everywhere", async () => {
   const random = new SeededRandom(1);
   const scheduler = new Scheduler(random.fork("order"));
   const ensemble = new SimEnsemble(scheduler, random.fork("ensemble"));
-  const rings = { ring: { level: FEATURES.passwords.level - 1 } as Ring };
+  const rings: { ring: Ring | undefined } = { ring: undefined };
   const log = () => {};
   const machines = ["a", "b", "c"].map((name) => {
     const process = new SimProcess(scheduler, name);
@@ -36,11 +35,11 @@ Deno.test("shared secret: it begins when all machines are upgraded, and a rotati
 
   await pass(5000);
   assertEquals(accepted(), "token");
-  const refusal = assertRejects(() => machines[0]!.shared.rotate(), KvError, "not all machines");
+  const refusal = assertRejects(() => machines[0]!.shared.rotate(), KvError, "no secret yet");
   await pass(1000);
   await refusal;
 
-  rings.ring = { level: FEATURES.passwords.level } as Ring;
+  rings.ring = {} as Ring;
   await pass(10_000);
   const first = accepted();
   assertMatch(first, /^[0-9a-f]{64}$/);

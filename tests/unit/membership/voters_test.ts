@@ -198,7 +198,7 @@ Deno.test("greetings: voters that have yet to follow an upgrade or a rotation st
   assertEquals(decisions, [["stay", "found"], ["stay", "found"]]);
 });
 
-Deno.test("greetings: silence, a refused login and an older version never count as empty", async () => {
+Deno.test("greetings: silence, a refused login and a refused call never count as empty", async () => {
   const errors = [
     new UnreachableError("silent"),
     new KvError("forbidden", "no such token"),
@@ -214,7 +214,7 @@ Deno.test("greetings: silence, a refused login and an older version never count 
     assertEquals(decide(surveyOf(greeting("a:1"), await answersWith(error))).kind, "stay");
   }
 
-  // A machine that refuses the login, or is older, is running. So it cannot be given up.
+  // A machine that refuses the login or the call is running. So it cannot be given up.
   const survivor = greeting("a:1", { clusterId: "cluster", isMember: true, ringVersion: 7 });
   const plan = async (error: Error) => planRecovery(surveyOf(survivor, await answersWith(error)), false);
   assertEquals(await plan(errors[0]!), { survivors: ["a:1"], missing: ["c:1"] });

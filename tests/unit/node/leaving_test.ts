@@ -3,10 +3,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { pathsBelow } from "../../../core/cluster/registry.ts";
 import { DataNode } from "../../../core/node/data_node.ts";
-import { holdings } from "../../../core/node/membership.ts";
 import { defaultConfig } from "../../../core/platform/config.ts";
 import { KvError } from "../../../core/platform/errors.ts";
-import type { RingNode } from "../../../core/ring/ring.ts";
 import { admin } from "../../../core/rpc/messages.ts";
 import { drain } from "../../sim/drains.ts";
 import type { Machine } from "../../sim/machine.ts";
@@ -18,7 +16,7 @@ import { SimDisk } from "../../sim/world/disk.ts";
 import { SimEnsemble } from "../../sim/world/ensemble.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { SimProcess } from "../../sim/world/scheduler.ts";
-import { ringOf, World } from "../client/world.ts";
+import { World } from "../client/world.ts";
 
 const KEY = "b";
 
@@ -177,27 +175,6 @@ Deno.test("leaving: one node leaves while two join; every key stays readable, an
   assertEquals(labels().toSorted(), ["data2", "data3", "data4"]);
   for (const key of keys) assertEquals((await stage.get(key)).kind, "value", key);
   assertEquals(cluster.violations, []);
-});
-
-Deno.test("leaving: a dropped node waits until the owners drop it too; one whose earlier process is listed does not", () => {
-  const node = (id: string, incarnation: number, leaving = false) => (
-    { ref: { id, incarnation }, address: `${id}:1`, label: 0, leaving }
-  );
-  const self = node("self", 2);
-  const other = node("other", 1);
-  const by = (nodes: RingNode[], copy: RingNode) => {
-    const ring = ringOf(1, nodes, () => other);
-    const slots = ring.slots.map((slot) => ({ ...slot, isr: [...slot.isr, copy.ref] }));
-    const { unlisted, released } = holdings({ ...ring, slots }, self.ref);
-    return { unlisted, released };
-  };
-  assertEquals(by([other, self], self), { unlisted: false, released: false });
-  assertEquals(by([other, node("self", 2, true)], self), { unlisted: false, released: true });
-  assertEquals(by([other], self), { unlisted: false, released: true });
-  for (const earlier of [node("self", 1), node("self", 1, true)]) {
-    assertEquals(by([other, earlier], earlier), { unlisted: true, released: true });
-    assertEquals(by([other, earlier], other), { unlisted: false, released: true }, "it has nothing");
-  }
 });
 
 /** A data node with a key, restarted while there was no master: the ring lists its previous incarnation. */

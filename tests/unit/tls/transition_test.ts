@@ -1,19 +1,16 @@
 /** The stages of turning TLS on, and whom a process in its transition calls without TLS. */
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { withLevel } from "../../../core/master/members.ts";
 import { UnreachableError } from "../../../core/platform/errors.ts";
 import type { Clock } from "../../../core/platform/ports.ts";
 import { systemClock } from "../../../core/platform/system.ts";
 import { type TlsMode, type TlsStage, TlsTransition } from "../../../core/tls/transition.ts";
 import { ringFromJson, ringToJson } from "../../../core/ring/document.ts";
-import { FEATURES } from "../../../core/ring/features.ts";
 import { createRing, type Ring } from "../../../core/ring/ring.ts";
 import { followTlsStage, nextTlsStage, withTlsStage } from "../../../core/ring/tls.ts";
 import { routing } from "../../../core/rpc/messages.ts";
 import { type Calls, MixedCalls } from "../../../core/rpc/mixed_calls.ts";
 import { Told } from "../client/insight_world.ts";
-import { cluster } from "../master/world.ts";
 
 const BLANK = createRing({ msn: 13, hash: "fnv1a32", levels: 2 }, "cluster", "writer", "nonce");
 
@@ -43,15 +40,10 @@ Deno.test("transition: the stage follows from the modes of all servers", () => {
   }
 });
 
-Deno.test("transition: the ring stores the stage, from its level on, and only in place of the expected one", () => {
-  const ring = { ...BLANK, level: FEATURES.tlsStages.level };
-  const ending = withTlsStage(ring, { from: undefined, to: "ending" }) as Ring;
+Deno.test("transition: the ring stores the stage, but only in place of the expected one", () => {
+  const ending = withTlsStage(BLANK, { from: undefined, to: "ending" }) as Ring;
   assertEquals(ringFromJson(ringToJson(ending)).tls, { stage: "ending", endId: "nonce" });
   assertMatch(withTlsStage(ending, { from: undefined, to: "transition" }) as string, /has just changed/);
-  assertMatch(
-    withTlsStage({ ...ring, level: FEATURES.tlsStages.level - 1 }, { from: undefined, to: "only" }) as string,
-    /finish the upgrade/,
-  );
 });
 
 Deno.test("transition: only a ring with members opens it, and no ring reopens it", () => {
@@ -66,25 +58,6 @@ Deno.test("transition: only a ring with members opens it, and no ring reopens it
   assertEquals(stateAfter({ ...ring, tls: { stage: "ending" } }), [false, true, true]);
   assertEquals(stateAfter(ring), [false, true, true]);
   assertEquals(stateAfter({ ...ring, tls: { stage: "of a later release" } }), [false, true, false]);
-});
-
-Deno.test("transition: a ring of release 0.8, which may be that of a cluster with TLS, never opens it", () => {
-  const transition = new TlsTransition();
-  const { ring } = new Told();
-  for (const level of [FEATURES.tlsStages.level - 1, FEATURES.tlsStages.level]) {
-    followTlsStage({ transition }, { ...ring, level });
-    assertEquals([transition.isOpen, transition.hasPlainClients, transition.mode], [false, false, "only"]);
-  }
-});
-
-Deno.test("transition: the ring that ends an upgrade opens it only if the cluster has no TLS", () => {
-  const { view } = cluster(["a", "b"], []);
-  const ring = { ...view.ring, level: FEATURES.tlsStages.level - 1 };
-  for (const requiresTls of [true, false]) {
-    const transition = new TlsTransition();
-    followTlsStage({ transition }, withLevel({ ...view, ring, requiresTls }) as Ring);
-    assertEquals([transition.isOpen, transition.hasPlainClients], [!requiresTls, !requiresTls]);
-  }
 });
 
 /** Mixed calls over two transports that only record their use. */

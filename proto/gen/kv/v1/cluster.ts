@@ -222,10 +222,6 @@ export interface Padding {
   padding: Uint8Array;
 }
 
-export interface LeaveRequest {
-  node: NodeRef | undefined;
-}
-
 export interface MayDeleteRequest {
   /** The sender, and the intended receiver. */
   from: NodeRef | undefined;
@@ -1791,40 +1787,6 @@ export const Padding = {
           }
 
           message.padding = reader.bytes();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end);
-    return message;
-  },
-};
-
-function createBaseLeaveRequest(): LeaveRequest {
-  return { node: undefined };
-}
-
-export const LeaveRequest = {
-  encode(message: LeaveRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
-    if (message.node !== undefined) {
-      NodeRef.encode(message.node, writer.uint32(10).fork()).ldelim();
-    }
-    return writer;
-  },
-
-  decode(input: _m0.Reader | Uint8Array, length?: number, into?: LeaveRequest): LeaveRequest {
-    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
-    let end = length === undefined ? reader.len : reader.pos + length;
-    const message = into ?? createBaseLeaveRequest();
-    while (reader.pos < end) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-
-          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
           continue;
       }
       reader.skip(tag);
@@ -4052,15 +4014,6 @@ export const ClusterDefinition = {
       requestStream: true,
       responseType: LineReply,
       responseStream: true,
-      options: {},
-    },
-    /** Node to active master: the node wants to leave. Replies with the ring that marks it as leaving. */
-    leave: {
-      name: "Leave",
-      requestType: LeaveRequest,
-      requestStream: false,
-      responseType: Ring,
-      responseStream: false,
       options: {},
     },
     /** Node to the owner of slots: may the node delete its orphaned replicas of them? */

@@ -29,7 +29,7 @@ spec:
           {{- else }}
           redis-cli -h {{ $name }} --tls --cacert /tls/ca.crt ping | grep -E 'PONG|NOAUTH'
           {{- end }}
-          {{- /* A lone server's own port is on its loopback. */}}
+          {{- /* A standalone server's gRPC port is on its loopback. */}}
           {{- if gt (int $values.replicas) 1 }}
           kv status --addr {{ include "kv.peers" . }}
           {{- end }}
