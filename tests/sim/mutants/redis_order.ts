@@ -67,8 +67,8 @@ const FUNCTIONS = mutantsOf("core", { test: "tests/unit/frontend/functions_test.
   [
     "order: FCALL trusts its front end's lookup",
     "keyspace/redis/scripting/commands.ts",
-    "isStampCurrent(session, stamp))",
-    "true)",
+    "isStampCurrent(session, stamp);",
+    "true;",
     "replaced code runs on newer data",
   ],
   [
@@ -81,8 +81,8 @@ const FUNCTIONS = mutantsOf("core", { test: "tests/unit/frontend/functions_test.
   [
     "order: each FCALL reads its function's row",
     "keyspace/redis/scripting/commands.ts",
-    "isStampCurrent(session, stamp))",
-    "false)",
+    "isStampCurrent(session, stamp);",
+    "false;",
     "all calls of a function borrow one row in turn",
   ],
 ]);
