@@ -1,7 +1,6 @@
 /** `kv backup`: saves all keys and users of a running cluster in a file, or verifies such a file. */
 
-import { needsAcl } from "../core/acl/users.ts";
-import { FORMAT, slotOrder } from "../core/bulk/backup/format.ts";
+import { slotOrder } from "../core/bulk/backup/format.ts";
 import { lowerPriority } from "./backup/priority.ts";
 import { BackupFile, STANDARD_STREAM } from "./backup/file.ts";
 import { openOutput } from "./backup/output.ts";
@@ -27,10 +26,6 @@ import { keysExpected } from "./bulk/progress.ts";
  * low priority.
  */
 const VERIFY_THROTTLE = 3;
-
-const NOT_OF_ONE_MOMENT =
-  "warning: the backup is not of one moment, because the cluster has older servers. " +
-  "Of two writes to different keys, it may have only the later one";
 
 export const backupCommand: Command = {
   summary: "save all keys and users in a file, while the cluster is in use",
@@ -91,15 +86,11 @@ async function save(context: Context, path: string): Promise<number> {
   const spool = new SnapshotBuffer(scratch, (read) => bar.show(Math.min(read, total), read));
   const damaged = keyList(context);
   const leftOut = new LeftOut();
-  let isOfOneMoment: boolean;
   try {
-    ({ isOfOneMoment } = await client.snapshot(spool));
+    await client.snapshot(spool);
     const atMs = Math.floor(systemClock.wallMs());
     const versions = await nextVersion(client);
-    // An older kv would restore a user with ACL rules without its restrictions, so such a backup gets the newest
-    // format.
-    const format = users?.some(needsAcl) ? FORMAT : spool.format;
-    await writer.header(format, { clusterId: ring.clusterId, slots, atMs, isOfOneMoment, users });
+    await writer.header({ clusterId: ring.clusterId, slots, atMs, users });
     for (const slot of slotOrder(slots)) {
       const rows = finished(spool.rowsOf(slot));
       const whole = rows.keys().filter((row) => {
@@ -118,7 +109,6 @@ async function save(context: Context, path: string): Promise<number> {
   io.err(`${writer.keys} keys were saved ${place}`);
   if (users === undefined) io.err("warning: the users were not saved, because only an admin may read them");
   else if (users.length > 0) io.err(`it also has ${countOf(users.length, "user")}`);
-  if (!isOfOneMoment) io.err(NOT_OF_ONE_MOMENT);
   if (damaged.count === 0) return ExitCode.done;
   damaged.print();
   io.err(

@@ -37,8 +37,8 @@ export const userCommand: Command = {
   summary: "manage users and their rights",
   usage: "user list | user load FILE | user add|remove|allow|set NAME [RIGHT...] [flags]",
   description:
-    `These are the users of Redis' ACL commands too. The Redis port always enforces their rights, and kv's
-own port does with TLS: see kv cert. A new user may do nothing until you allow it.
+    `These are the users of Redis' ACL commands too. The Redis port always enforces their rights, and the
+gRPC port does with TLS: see kv cert. A new user may do nothing until you allow it.
 
   list               prints the users and their rights
   add NAME           adds a user, who authenticates with the certificate of that name. With --token it

@@ -127,7 +127,7 @@ async function servesAsFollower(client: Client, { address }: ServerStatus): Prom
   return settings?.values.some(({ name, value }) => name === "reads" && value === "followers") === true;
 }
 
-/** A server may be down or of release 0.8, and a user may lack the right to ask. None of these stops the check. */
+/** A server may be down, and a user may lack the right to ask. Neither stops the check. */
 function unlessRefused(error: unknown): undefined {
   if (!(error instanceof KvError)) throw error;
   return undefined;

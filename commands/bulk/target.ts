@@ -29,7 +29,7 @@ export class Target implements Disposable {
    * @param covered the part of the cluster that the source stands for
    */
   static async open(options: LoadOptions, client: Client, scope: Scope, covered = scope): Promise<Target> {
-    const to = await destinationFor(options.timeoutMs, client, await clusterLimits(client, covered.prefix));
+    const to = await destinationFor(options.timeoutMs, client, await clusterLimits(client));
     return new Target(to, await ExtraKeys.begin(options, to, covered), scope);
   }
 

@@ -23,7 +23,7 @@ export async function exportRdb(context: Context, { prefix, db }: Scope): Promis
   const bar = new Bar(io, 2 * total);
   const damaged = keyList(context);
   using scratch = new ScratchFile(openNameless);
-  const { keys, isOfOneMoment, hasFieldTtls, hasIndexes, moduleTypes } = await writeRdb({
+  const { keys, hasFieldTtls, hasIndexes, moduleTypes } = await writeRdb({
     client,
     scratch,
     damaged,
@@ -33,7 +33,6 @@ export async function exportRdb(context: Context, { prefix, db }: Scope): Promis
     out: (bytes) => io.out(bytes),
     progress: (read, written) => bar.show(Math.min(read, total) + written, written || read),
   }).finally(() => bar.end());
-  if (!isOfOneMoment) io.err("warning: the file is not of one moment, because the cluster has older servers");
   if (hasFieldTtls) io.err("some hash fields have TTLs, so the file needs Redis 7.4 or later, or kv");
   for (const { noun } of moduleTypes) {
     io.err(`the file has a ${noun}, so it needs Redis 8, a Redis with the module for that type, or kv`);

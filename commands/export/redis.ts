@@ -21,7 +21,6 @@ import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { duration } from "../../core/platform/quantities.ts";
 import { systemClock } from "../../core/platform/system.ts";
 import { SKEW_MS } from "../../core/platform/timing.ts";
-import { supports } from "../../core/ring/features.ts";
 import { alreadySealed } from "../../core/ring/seal.ts";
 
 const SKEW_MS_MAX = 1000;
@@ -62,9 +61,6 @@ export async function exportToRedis(context: Context, client: Client): Promise<n
   const ring = await (isFinal ? client.admin.latestRing() : client.ring());
   const { following, finalExport } = ring;
   if (isFinal && finalExport !== undefined) throw new KvError("refused", alreadySealed(finalExport.target));
-  if (!supports(ring, isFinal ? "finalExport" : "transactions")) {
-    throw new KvError("refused", "the cluster has older servers: upgrade them first");
-  }
   // Its keys may be old or incomplete, and the target may be their source.
   if (following !== undefined) {
     throw new UsageError("this cluster still follows a Redis: finish that move with REPLICAOF NO ONE");

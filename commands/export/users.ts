@@ -117,7 +117,7 @@ export class Users {
     const { name } = user;
     const isReplaced = line !== undefined && !this.#written.has(name);
     if (name === DEFAULT_USER && line !== undefined) {
-      // `reset` would leave a requirepass valid at kv's own port.
+      // `reset` would leave a requirepass valid at the gRPC port.
       await removePasswords(redis, name, passwordsOnlyIn(line, user));
       await redis.send("ACL", "SETUSER", name, "reset", ...Acl.shown(defaultFor(user, line)).rules);
     } else if (!await this.#copy(redis, user)) return;
@@ -127,18 +127,7 @@ export class Users {
 
   /** Resolves with whether the target has taken the user. */
   async #copy(redis: Redis, user: User): Promise<boolean> {
-    const { name, rules, tokenHash } = user;
-    const takes = async (...words: string[]) =>
-      await redis.optional("ACL", "SETUSER", name, ...words) !== undefined;
-    if (await takes(wholeUserRule(user))) return true;
-    // Release 0.7 takes only Redis' rules.
-    if (!await takes("reset", ...Acl.shown(user).rules)) return false;
-    const warning = `warning: at the target, ${titleOf(name)}`;
-    if (tokenHash !== "") {
-      this.say(`${warning} has its token only as a password. kv's own client needs a new token`);
-    }
-    if (rules.length > 0) this.say(`${warning} has its prefixes as key patterns, which may allow less`);
-    return true;
+    return await redis.optional("ACL", "SETUSER", user.name, wholeUserRule(user)) !== undefined;
   }
 
   /** Removes the passwords that only the target has of the export's own user, except the one in use. */

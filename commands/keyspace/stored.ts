@@ -1,4 +1,4 @@
-/** Keys of all types and databases, for `kv get`, `list` and `watch`. Database 0 is read with calls that every release has. */
+/** Keys of all types and databases, for `kv get`, `list` and `watch`. */
 
 import { DATABASES_MAX, LOW_DATABASES } from "../../core/platform/spaces.ts";
 import { databasesOf, lacksDatabaseText } from "../../core/ring/databases.ts";

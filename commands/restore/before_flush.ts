@@ -23,8 +23,8 @@ export async function caughtUp({ connect }: Context, catalog: Catalog): Promise<
   if (archiving === undefined || clusterId !== catalog.head.clusterId) return catalog;
   try {
     await client.admin.archive({ action: "store" }).catch((error) => {
-      // The user is no admin, or the master is of release 0.5.
-      const cannotAsk = error instanceof KvError && ["forbidden", "invalid"].includes(error.code);
+      // Only an admin may ask the archiver.
+      const cannotAsk = error instanceof KvError && error.code === "forbidden";
       return cannotAsk ? untilStored(client, catalog.archive) : Promise.reject(error);
     });
   } catch (cause) {

@@ -12,7 +12,6 @@ import type { SavedKey, Summary } from "../../core/bulk/backup/reader.ts";
 import { type SavedData, SelectedKeys } from "../../core/bulk/backup/saved_data.ts";
 import { raiseVersions } from "../../core/bulk/backup/versions.ts";
 import { type KeyList, keyName } from "../../core/bulk/key_list.ts";
-import { limitViolation } from "../../core/bulk/limits.ts";
 import { isEverything, type Scope } from "../../core/bulk/listing.ts";
 import { AS_THEY_ARE, placeOf } from "../../core/bulk/load.ts";
 import { BulkPut } from "../../core/bulk/put.ts";
@@ -24,7 +23,6 @@ import { systemClock } from "../../core/platform/system.ts";
 import type { SlotStatus } from "../../proto/gen/kv/v1/kv.ts";
 import { coversIndexes, warnOfMissingIndexes } from "./indexes.ts";
 import { databasesOf } from "../../core/ring/databases.ts";
-import { supports } from "../../core/ring/features.ts";
 import type { SourceKey } from "../../core/bulk/source.ts";
 
 export interface RestoreOptions extends LoadOptions {
@@ -67,13 +65,6 @@ export class Restore implements Disposable {
     summary: Summary,
   ): Promise<Restore> {
     const { scope } = options;
-    if (!supports(await client.ring(), "transactions") && summary.otherKeys > 0 && isEverything(scope)) {
-      const what = "Redis collections, databases or functions, which older servers cannot store";
-      throw new KvError(
-        "refused",
-        `the ${saved.noun} has ${what}. Nothing was restored. Upgrade all servers first`,
-      );
-    }
     const slots = await servedSlots(client, systemClock);
     using cleanup = new DisposableStack();
     const target = cleanup.use(await Target.open(options, client, AS_THEY_ARE, scope));
@@ -128,9 +119,6 @@ export class Restore implements Disposable {
       const again = replaces ? "--replace" : "--into-existing";
       throw puts.interruptedBy(error, `To finish, run kv restore again with ${again}`);
     }
-    if (!supports(raised, "fineLsnSkips")) {
-      io.err("warning: with servers this old, two restores within 17 minutes may give out the same versions");
-    }
   }
 
   [Symbol.dispose](): void {
@@ -161,21 +149,17 @@ export class Restore implements Disposable {
 
   async #checkLimits(): Promise<void> {
     const { options, summary, target: { to: limits, admission } } = this;
-    const longest = { keyBytes: summary.longestKeyBytes, valueBytes: summary.longestValueBytes };
-    const hasOlderServers = !limits.features.wideTags;
     const lacksDatabases = summary.highestDatabase >= databasesOf(limits);
-    if (!hasOlderServers && !lacksDatabases && limitViolation(limits, longest) === undefined) return;
+    const hasLongKeys = summary.longestKeyBytes > limits.keyBytesMax;
+    if (!hasLongKeys && !lacksDatabases) return;
     const rejected = keyListFor(options);
     await admission.inspect(this.selectedKeys(), rejected);
     rejected.print();
     this.#hasNamedRejected = true;
     if (rejected.count === 0 || options.skips) return;
     const ways = [
-      ...summary.longestKeyBytes > limits.keyBytesMax
-        ? [`start its nodes with --key-bytes-max ${summary.longestKeyBytes}`]
-        : [],
+      ...hasLongKeys ? [`start its nodes with --key-bytes-max ${summary.longestKeyBytes}`] : [],
       ...lacksDatabases ? [`restart a server with --databases ${summary.highestDatabase + 1}`] : [],
-      ...hasOlderServers ? ["upgrade all its servers"] : [],
     ];
     const problem = `this cluster cannot store ${rejected.count} of ${summary.keys} keys`;
     throw new UsageError(

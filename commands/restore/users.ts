@@ -30,7 +30,7 @@ export async function usersToAdd(
   if (summary.users === undefined) {
     if (hasTls) {
       io.err(
-        `warning: the ${noun} has no users, because an older kv or a non-admin made it. See kv help user`,
+        `warning: the ${noun} has no users, because it is old or a non-admin made it. See kv help user`,
       );
     }
     return [];

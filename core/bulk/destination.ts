@@ -8,7 +8,6 @@ import type { Clock, DiskFile, World } from "../platform/ports.ts";
 import { SKEW_MS } from "../platform/timing.ts";
 import { RedisCalls } from "../router/calls.ts";
 import { createRouter } from "../router/router.ts";
-import { supports } from "../ring/features.ts";
 
 interface Options extends Pick<World, "clock" | "random">, Limits {
   /** The timeout of each call, in place of the client's. */
@@ -24,8 +23,6 @@ export interface Destination extends Options {
   readonly client: Client;
   readonly redis: RedisCalls;
   readonly layout: KeyLayout;
-  /** Whether the cluster stores all types and databases. Older servers store only strings of database 0. */
-  readonly hasTypes: boolean;
   /**
    * Whether the clocks of the nodes agree with this machine's. Expiry times are then written as dates, and stay exact.
    * Otherwise they are written as TTLs, which begin when the owner runs the write.
@@ -42,7 +39,6 @@ export async function destinationOf(client: Client, options: Options): Promise<D
     ...options,
     client,
     layout: ring.settings,
-    hasTypes: supports(ring, "transactions"),
     sharesClock: await sharesClock(client, options.clock),
     get redis() {
       return redis ??= new RedisCalls(client, client.attach((own) => createRouter({ ...own, timeoutMs })));
@@ -50,10 +46,7 @@ export async function destinationOf(client: Client, options: Options): Promise<D
   };
 }
 
-/**
- * Whether the clocks of all nodes that reply agree with this machine's. False for older servers, which do not report
- * their clocks.
- */
+/** Whether the clocks of all nodes that reply agree with this machine's. */
 async function sharesClock(client: Client, clock: Clock): Promise<boolean> {
   const askedMs = clock.wallMs();
   const { servers } = await client.status();

@@ -1,9 +1,8 @@
 /** What import and restore write: strings, and the parts of collections. */
 
-import { isModuleTypeName, storableExpiry } from "../keyspace/rows.ts";
+import { storableExpiry } from "../keyspace/rows.ts";
 import {
   bytesOfItems,
-  isStreamExtension,
   type Item,
   largestElement,
   longestName,
@@ -76,15 +75,11 @@ export function sizesOf({ key, value, part }: Entry): Sizes {
 
 export function sizesOfPart(keyBytes: number, part: Part): Sizes {
   if (part.stringBytes !== undefined) return { keyBytes, valueBytes: part.stringBytes };
-  const isStream = part.type === "stream";
   return {
     keyBytes,
     valueBytes: largestElement(part),
     isCollection: true,
-    nameBytes: isStream ? longestName(part) : 0,
-    hasFieldTtls: part.items.some(({ expiresMs }) => expiresMs !== undefined),
-    isOfModule: isModuleTypeName(part.type),
-    hasStreamExtensions: isStream && part.items.some(isStreamExtension),
+    nameBytes: part.type === "stream" ? longestName(part) : 0,
   };
 }
 

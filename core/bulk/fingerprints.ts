@@ -136,7 +136,7 @@ export class Fingerprints {
     const open = this.#open = isFirst ? new Totals() : this.#open;
     for (const item of items) {
       const { words, expiresMs } = item;
-      // Only files list producers, and older servers have no window.
+      // Only files list producers, and not every Redis has a window.
       if (item.section === "producers" || item.section === "window") continue;
       open.emptyMs = Math.max(open.emptyMs, expiresMs ?? Infinity);
       if (expiresMs !== undefined) {

@@ -6,7 +6,6 @@ import { KvError } from "../platform/errors.ts";
 import type { Clock } from "../platform/ports.ts";
 import { ALL_LOW_DATABASES, isDatabase, LOW_DATABASES } from "../platform/spaces.ts";
 import { databasesOf } from "../ring/databases.ts";
-import { supports } from "../ring/features.ts";
 
 /** A part of the keyspace. */
 export interface Scope {
@@ -44,10 +43,9 @@ export async function* keysIn(
   { prefix, db }: Scope,
   options: Pick<ListOptions, "keysOnly" | "roots" | "timeoutMs"> = {},
 ): AsyncGenerator<ListedKey> {
-  const ring = await client.ring();
   // No range has the empty key.
   const emptyKey = async (space: number) => {
-    if (prefix.length > 0 || !supports(ring, "largeValues")) return [];
+    if (prefix.length > 0) return [];
     const found = await client.databases.describe(space, prefix, { ...options, value: !options.keysOnly });
     return found === undefined ? [] : [listedOf(space, found, clock)];
   };
@@ -82,7 +80,6 @@ export async function* keysIn(
  */
 export async function databasesToList(client: Client): Promise<readonly number[]> {
   const ring = await client.ring();
-  if (!supports(ring, "transactions")) return [0];
   if (databasesOf(ring) === LOW_DATABASES) return ALL_LOW_DATABASES;
   try {
     const sizes = await client.databases.sizes({ estimate: false, flush: false });

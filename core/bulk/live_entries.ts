@@ -16,7 +16,6 @@ import { type KeyLayout, STRING_BYTES_MAX } from "../platform/limits.ts";
 import type { Clock } from "../platform/ports.ts";
 import { RedisCalls, ReplyError, type Value } from "../router/calls.ts";
 import { GONE, NO_TTL } from "./collections/read.ts";
-import { supports } from "../ring/features.ts";
 import { slotOfKey } from "../ring/keys.ts";
 import type { Destination } from "./destination.ts";
 import { type LiveContent, readInSlices } from "./slices/live.ts";
@@ -103,12 +102,11 @@ class Batch {
     private readonly redis: RedisCalls,
     private readonly surroundings: Surroundings,
     private readonly layout: KeyLayout,
-    private readonly hasFieldTtls: boolean,
   ) {}
 
   static async open(client: Client, surroundings: Surroundings): Promise<Batch> {
     const ring = await client.ring();
-    return new Batch(new RedisCalls(client), surroundings, ring.settings, supports(ring, "largeValues"));
+    return new Batch(new RedisCalls(client), surroundings, ring.settings);
   }
 
   get isEmpty(): boolean {
@@ -131,7 +129,7 @@ class Batch {
 
   /** Yields the entries of all keys in their order, and empties the batch. */
   async *read(): AsyncGenerator<Entry[]> {
-    const { redis, surroundings, hasFieldTtls } = this;
+    const { redis, surroundings } = this;
     const keys = this.#keys.splice(0);
     this.#bytes = 0;
     this.#collections = 0;
@@ -141,7 +139,7 @@ class Batch {
     this.#collectionsMax = COLLECTIONS_AT_ONCE[isComplete && bytes < BATCH.bytes ? "small" : "any"];
     if (isComplete) return yield known;
     const readers = keys.map(async function* (listed, i) {
-      yield* known[i] === undefined ? entriesOf(redis, surroundings, listed, hasFieldTtls) : [known[i]];
+      yield* known[i] === undefined ? entriesOf(redis, surroundings, listed) : [known[i]];
     });
     while (readers.length > 0) yield* inTurn(readers.splice(0, COLLECTIONS_AT_ONCE.any));
   }
@@ -156,7 +154,7 @@ class Batch {
     const small = await readSmall({
       pipeline: (calls) => this.#bySlot(keys[0]?.space ?? 0, calls),
       nowMs: () => this.surroundings.clock.wallMs(),
-      hasFieldTtls: this.hasFieldTtls,
+      hasFieldTtls: true,
     }, names);
     return keys.map((listed, i) => {
       if (listed.type === "string") return listed;
@@ -188,7 +186,6 @@ async function* entriesOf(
   redis: RedisCalls,
   { clock, openScratch }: Surroundings,
   listed: ListedKey,
-  hasFieldTtls: boolean,
 ): AsyncGenerator<Entry> {
   const { space, key, value } = listed;
   const type = listed.type === LONG_STRING ? "string" : listed.type;
@@ -198,7 +195,7 @@ async function* entriesOf(
     }
     const reading = {
       call: redis.callIn(space),
-      askFieldTimes: hasFieldTtls ? redis.callIn(space) : undefined,
+      askFieldTimes: redis.callIn(space),
       key: readBinary(key),
       nowMs: () => clock.wallMs(),
     };

@@ -9,20 +9,10 @@ import { type KeyList, keyName } from "./key_list.ts";
 import { type Limits, limitViolation } from "./limits.ts";
 import type { Scope } from "./listing.ts";
 import type { SourceKey } from "./source.ts";
-import { ITEM_WORDS_MAX } from "../keyspace/transit/parts.ts";
-import { TTL_MS_MAX } from "../platform/limits.ts";
-import type { Clock } from "../platform/ports.ts";
 import { databasesOf, lacksDatabaseText } from "../ring/databases.ts";
 
 /** The latest expiry time. Redis' commands refuse a later one, since it would not fit into 64 bits. */
 const EXPIRY_MS_MAX = 2 ** 63;
-
-/** What a cluster can store. A `Destination` is one. */
-export interface Capacity extends Limits {
-  /** Whether the cluster stores all types and databases. Older servers store only strings of database 0. */
-  readonly hasTypes: boolean;
-  readonly clock: Clock;
-}
 
 /** The scope under which every key keeps its name and its database. */
 export const AS_THEY_ARE: Scope = { prefix: new Uint8Array(), db: undefined };
@@ -46,28 +36,17 @@ export function placeOf({ place, key, space }: SourceKey): string {
  * the keys go to.
  */
 export class Admission {
-  constructor(private readonly capacity: Capacity, private readonly scope: Scope = AS_THEY_ARE) {}
+  constructor(private readonly limits: Limits, private readonly scope: Scope = AS_THEY_ARE) {}
 
   /** Why the key cannot be stored; undefined if it can. */
   obstacle({ space = 0, key, valueBytes, part, expiresMs = 0, obstacle }: SourceKey): string | undefined {
     if (obstacle !== undefined) return obstacle;
-    const { capacity, scope: { prefix, db = space } } = this;
-    if (db >= databasesOf(capacity)) return lacksDatabaseText(databasesOf(capacity), db);
+    const { limits, scope: { prefix, db = space } } = this;
+    if (db >= databasesOf(limits)) return lacksDatabaseText(databasesOf(limits), db);
     if (expiresMs > EXPIRY_MS_MAX) return "the TTL ends after the last date that Redis can store";
-    const type = part?.type ?? "string";
-    if (!capacity.hasTypes && (db !== 0 || type !== "string")) {
-      const what = type === "string" ? "lies outside database 0" : `is a ${type}`;
-      return `it ${what}, which older servers cannot store: upgrade all servers first`;
-    }
-    if (!capacity.hasTypes && expiresMs - capacity.clock.wallMs() > TTL_MS_MAX) {
-      return "the TTL is over 100 years, which older servers cannot store: upgrade all servers first";
-    }
-    if (!capacity.features.wideTags && part?.items.some(({ words }) => words.length > ITEM_WORDS_MAX)) {
-      return `an entry has over ${ITEM_WORDS_MAX / 2} fields: upgrade all servers first`;
-    }
     const keyBytes = prefix.length + key.length;
     return limitViolation(
-      capacity,
+      limits,
       part === undefined ? { keyBytes, valueBytes } : sizesOfPart(keyBytes, part),
     );
   }

@@ -286,7 +286,7 @@ async function correctTtl(
   { space = 0, key, expiresMs }: Entry,
   tookMs: number,
 ): Promise<void> {
-  if (expiresMs === undefined || !to.hasTypes || isDated(to, expiresMs)) return;
+  if (expiresMs === undefined || isDated(to, expiresMs)) return;
   const askedMs = to.clock.wallMs();
   const found = await to.client.databases.describe(space, key, { timeoutMs: to.timeoutMs });
   if (found?.ttlMs === undefined) return;

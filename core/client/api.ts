@@ -134,8 +134,8 @@ export interface SavedRow {
    */
   readonly expiresMs: number | undefined;
   /**
-   * Set if the row is a hash whose fields also expire by the slot's clock. Below ring level 6 their deadlines are Unix
-   * times.
+   * Set if the row is a hash whose fields also expire by the slot's clock. Otherwise their deadlines are Unix times,
+   * as in an old archive.
    */
   readonly hasStoredDeadlines?: true;
 }
@@ -143,7 +143,7 @@ export interface SavedRow {
 /** A position in a slot's log. */
 export interface LogPosition {
   readonly lsn: number;
-  /** The ID of the term that has the LSN. Undefined below ring level 5. */
+  /** The ID of the term that has the LSN. Undefined if the log has no term for it. */
   readonly term: string | undefined;
 }
 
@@ -151,9 +151,7 @@ export interface LogPosition {
 export interface Cut {
   /** The cut's position in each slot's log, indexed by slot. */
   readonly positions: readonly LogPosition[];
-  /**
-   * How far each slot's clock is ahead of this machine's wall clock, indexed by slot. Older owners do not report it.
-   */
+  /** How far each slot's clock is ahead of this machine's wall clock, indexed by slot. */
   readonly aheadMs: readonly number[];
   /**
    * The Unix time of the cut, by the wall clock of one slot's owner. `skewMs` is how far that owner's wall clock is
@@ -161,7 +159,7 @@ export interface Cut {
    */
   readonly atMs: number;
   readonly skewMs: number;
-  /** The number of keys in all Redis databases at the cut. Older owners do not report it. */
+  /** The number of keys in all Redis databases at the cut. */
   readonly keys: number;
   /**
    * The number of the ring's seal, the state in which all owners refuse writes, or undefined if the cluster is not
@@ -318,10 +316,7 @@ export interface BrowsePage {
   readonly failure: KvError | undefined;
 }
 
-/**
- * Access to keys of all types, in any of Redis' databases. The calls reject with "refused" while some server is of an
- * older release.
- */
+/** Access to keys of all types, in any of Redis' databases. */
 export interface Databases {
   /**
    * Fetches one page of the keys under a prefix, without those that the caller may not read. Rejects with "forbidden"
@@ -361,10 +356,7 @@ export interface Databases {
    * it. A duration of 0 ends the pause.
    */
   pauseExpiry(durationMs: number, options?: CallOptions): Promise<void>;
-  /**
-   * Watches keys of one database, like `Client.watch`. Every write of a collection is reported as a put. Database 0
-   * also works with older servers.
-   */
+  /** Watches keys of one database, like `Client.watch`. Every write of a collection is reported as a put. */
   watch(db: number, what: Key | { readonly prefix: Key }, options?: CallOptions): AsyncIterable<Change>;
 }
 
@@ -578,10 +570,9 @@ export interface Client {
 
   /**
    * Copies all rows of the cluster, as of one moment, into the sink. A multi-slot cluster briefly holds its writes for
-   * that. Older servers cannot, and then each slot is copied as of a moment of its own. `timeoutMs` bounds the time
-   * without progress.
+   * that. `timeoutMs` bounds the time without progress.
    */
-  snapshot(sink: SnapshotSink, options?: CallOptions): Promise<{ readonly isOfOneMoment: boolean }>;
+  snapshot(sink: SnapshotSink, options?: CallOptions): Promise<void>;
   /**
    * Writes, in one atomic step, each of the rows whose key does not exist yet. Resolves with the number written, which
    * may be too low if the request was retried.

@@ -26,23 +26,13 @@ import type {
 } from "./api.ts";
 import { bytesOf, checkedTtlMs, checkSizes } from "./arguments.ts";
 import { deleteAll, putAll } from "./bulk.ts";
-import {
-  browse,
-  describe,
-  killScripts,
-  pauseExpiry,
-  ringWithDatabases,
-  scan,
-  sizes,
-  usage,
-} from "./databases.ts";
+import { browse, describe, killScripts, pauseExpiry, scan, sizes, usage } from "./databases.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { fill } from "./fill.ts";
 import { count, list } from "./listing.ts";
 import type { CallContext } from "./owners.ts";
 import { Locks } from "./lock.ts";
 import type { LockStore } from "./lock/store.ts";
-import { featuresOf } from "../ring/features.ts";
 import { isTicket } from "../ring/tickets.ts";
 import { type Answer, Operation, versioned } from "./operation.ts";
 import { RingSource } from "./ring_source.ts";
@@ -55,7 +45,7 @@ import { readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import { type Range, rangeOf, slotOfBytes } from "../ring/keys.ts";
-import { ownerAddress, type Ring, upgradeFirst } from "../ring/ring.ts";
+import { ownerAddress, type Ring } from "../ring/ring.ts";
 import { kv } from "../rpc/messages.ts";
 import { type Condition, OperationKind, TxnRequest } from "../../proto/gen/kv/v1/kv.ts";
 
@@ -118,7 +108,7 @@ class KvClient implements Client {
         options,
         (context) => describe(context, checkedDatabase(db), boundOf(key, "the key"), options),
       ),
-    watch: (db, what, options) => this.#watchDatabase(checkedDatabase(db), what, options),
+    watch: (db, what, options) => this.#watch(what, options, { db: checkedDatabase(db) }),
   };
 
   constructor(private readonly options: ClientOptions) {
@@ -160,11 +150,6 @@ class KvClient implements Client {
     const run = async ({ clock, signal, timeoutMs }: CallContext) => {
       const runner = new TransactionRunner({ store: this.#transactionStore(), clock, signal, timeoutMs });
       if (this.#isClosed) throw new KvError("refused", "the client is closed");
-      if (!featuresOf(this.#source.current ?? await this.ring({ signal, timeoutMs })).transactions) {
-        // The upgrade may just have finished.
-        await abortable(this.#source.ask(undefined, timeoutMs), signal);
-        if (!featuresOf(this.#source.current!).transactions) throw upgradeFirst();
-      }
       return await runner.run(work);
     };
     return this.#unlessFull(() => this.#scoped(options, run));
@@ -206,7 +191,7 @@ class KvClient implements Client {
     return this.#unlessFull(() => this.#scoped(options, deleteThem));
   }
 
-  snapshot(sink: SnapshotSink, options?: CallOptions): Promise<{ readonly isOfOneMoment: boolean }> {
+  snapshot(sink: SnapshotSink, options?: CallOptions): Promise<void> {
     return this.#scoped(options, (context) => takeSnapshot(context, sink));
   }
 
@@ -216,16 +201,6 @@ class KvClient implements Client {
 
   watch(what: Key | { readonly prefix: Key }, options?: CallOptions): AsyncIterableIterator<Change> {
     return this.#watch(what, options, {});
-  }
-
-  async *#watchDatabase(
-    db: number,
-    what: Key | { readonly prefix: Key },
-    options?: CallOptions,
-  ): AsyncGenerator<Change> {
-    // An older node would ignore the database, and report the keys of database 0.
-    if (db > 0) await this.#scoped(options, ringWithDatabases);
-    yield* this.#watch(what, options, { db });
   }
 
   #watch(

@@ -11,29 +11,16 @@ import {
 } from "./owners.ts";
 import { KvError } from "../platform/errors.ts";
 import { LOW_DATABASES } from "../platform/spaces.ts";
-import { supports } from "../ring/features.ts";
 import { slotOfBytes } from "../ring/keys.ts";
-import type { Ring } from "../ring/ring.ts";
 import { databases } from "../rpc/messages.ts";
 import type { BrowsedEntry, ScanReply, ScanRequest, UsageReply } from "../../proto/gen/kv/v1/databases.ts";
 
 const EMPTY = new Uint8Array(0);
 const LIMIT = 1000;
 
-/**
- * Returns the ring if all its nodes are recent enough to support Redis' databases and data types. Rejects with KvError
- * `refused` otherwise.
- */
-export async function ringWithDatabases(context: CallContext): Promise<Ring> {
-  const ring = await waitForRing(context);
-  if (supports(ring, "transactions")) return ring;
-  const way = "finish the upgrade (see kv status)";
-  throw new KvError("refused", `types and databases need every server to run this version: ${way}`);
-}
-
 /** Fetches one page of SCAN from the owner of the request's first slot. */
 export async function scan(context: CallContext, request: ScanRequest): Promise<ScanReply> {
-  await ringWithDatabases(context);
+  await waitForRing(context);
   return await askFirstOwner(context, databases.scan, (slots) => ({ ...request, slots }), request.slots);
 }
 
@@ -47,7 +34,7 @@ export async function sizes(
 ): Promise<DatabaseSize[]> {
   const totals: DatabaseSize[] = [];
   const request = (slots: number[]) => ({ ...query, slots });
-  await atEveryOwner(await ringWithDatabases(context), async (cursor) => {
+  await atEveryOwner(await waitForRing(context), async (cursor) => {
     const reply = await askFirstOwner(context, databases.sizes, request, cursor.slots);
     cursor.slots = cursor.slots.slice(reply.slotsDone);
     for (const [i, keys] of reply.keys.entries()) {
@@ -66,20 +53,15 @@ export async function sizes(
 export async function usage(context: CallContext, withRunningTimes?: boolean): Promise<UsageReply[]> {
   const deadlineMs = deadlineOf(context);
   const ring = await waitForRing(context);
-  if (!supports(ring, "largeValues")) return [];
   const request = () => ({ withRunningTimes });
   const { parts } = await askOwners(context, databases.usage, request, [...ring.slots.keys()], deadlineMs);
   return parts.map(({ reply }) => reply);
 }
 
-/**
- * Ends the long scripts that have not committed, and returns their number. At older nodes, a script ends by itself
- * within seconds.
- */
+/** Ends the long scripts that have not committed, and returns their number. */
 export async function killScripts(context: CallContext): Promise<number> {
   const deadlineMs = deadlineOf(context);
   const ring = await waitForRing(context);
-  if (!supports(ring, "largeValues")) return 0;
   const { parts, failure } = await askOwners(
     context,
     databases.killScripts,
@@ -96,7 +78,6 @@ export async function killScripts(context: CallContext): Promise<number> {
 export async function pauseExpiry(context: CallContext, durationMs: number): Promise<void> {
   const deadlineMs = deadlineOf(context);
   const ring = await waitForRing(context);
-  if (!supports(ring, "expiryPause")) return;
   const all = [...ring.slots.keys()];
   if (durationMs === 0) await askOwners(context, databases.resumeExpiry, () => ({}), all, deadlineMs);
   else await askOwners(context, databases.pauseExpiry, () => ({ durationMs }), all, deadlineMs);
@@ -114,7 +95,7 @@ export async function browse(
     throw new KvError("invalid", `limit ${limit} is not a number of keys`);
   }
   const deadlineMs = deadlineOf(context);
-  const slots = [...(await ringWithDatabases(context)).slots.keys()];
+  const slots = [...(await waitForRing(context)).slots.keys()];
   const separators = Buffer.from(options.separators ?? "");
   const query = {
     db,
@@ -152,7 +133,7 @@ export async function describe(
   { value = false, knownVersion = 0 }: DescribeOptions,
 ): Promise<KeyInfo | undefined> {
   const deadlineMs = deadlineOf(context);
-  const slot = slotOfBytes((await ringWithDatabases(context)).settings, key);
+  const slot = slotOfBytes((await waitForRing(context)).settings, key);
   const request = () => ({ db, key, value, knownVersion });
   const { parts, failure } = await askOwners(context, databases.describe, request, [slot], deadlineMs);
   if (failure !== undefined) throw failure;

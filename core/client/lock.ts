@@ -83,7 +83,7 @@ class Waiter {
     this.#ticket = new Ticket(context, claim);
     this.#call = new Scope(context.closing, signal);
     this.#waiting = new Scope(this.#call.signal);
-    // The servers may be of release 0.4. So the waiters for a lock with a longer name have no tickets.
+    // The waiters for a lock with a longer name have no tickets.
     this.#canQueue = bytesFromText(claim.name).length + TICKET_EXTRA_BYTES <= USUAL_KEY_BYTES_MAX;
   }
 

@@ -21,11 +21,8 @@ export type StreamPorts = Pick<World, "clock" | "random" | "transport">;
  * The callbacks of a node stream's user, which keeps track of its own requests in flight. None is called after `close`.
  */
 export interface StreamListener<Reply> {
-  /**
-   * Called when the stream is open. `greeting` is the message with the node's ID, or undefined from a node of an older
-   * release.
-   */
-  opened(greeting: Reply | undefined): void;
+  /** Called when the stream is open. `greeting` is the message with the node's ID. */
+  opened(greeting: Reply): void;
   received(message: Reply): void;
   /** Called when a blocked stream can take messages again. */
   drained(): void;
@@ -120,13 +117,6 @@ export class NodeStream<Request, Reply extends { readonly nodeId: string }> {
     const outgoing = this.ports.transport.stream(this.node.address, this.method, {
       message: (message) => void (isCurrent() && this.#receive(message)),
       drained: () => void (isCurrent() && this.#drained()),
-      // Nodes of older releases do not begin with their ID, so a ping checks it.
-      fellBack: async () => {
-        const fault = await this.#ping();
-        if (!isCurrent() || this.isOpen) return;
-        if (fault === undefined) this.#opened(undefined);
-        else this.#failed(fault);
-      },
       closed: (error) => void (isCurrent() && this.#failed(error ?? new Error("it closed the connection"))),
     });
     if (isCurrent()) this.#outgoing = outgoing;
@@ -145,7 +135,7 @@ export class NodeStream<Request, Reply extends { readonly nodeId: string }> {
     this.listener.received(message);
   }
 
-  #opened(greeting: Reply | undefined): void {
+  #opened(greeting: Reply): void {
     this.#phase = "open";
     this.#lastError = undefined;
     this.listener.opened(greeting);

@@ -5,7 +5,6 @@ import { isPermanent } from "./operation.ts";
 import { askFirstOwner, askOwners, type CallContext, deadlineOf, pause, waitForRing } from "./owners.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { backoffMs } from "../platform/system.ts";
-import { supports } from "../ring/features.ts";
 import { slotOfKey } from "../ring/keys.ts";
 import { databases } from "../rpc/messages.ts";
 import type { CursorReply, CursorRequest, SearchReply } from "../../proto/gen/kv/v1/databases.ts";
@@ -21,7 +20,6 @@ const CURSOR_ATTEMPTS = 3;
 /** Returns the value of the row `key`, which defines the search indexes. It is empty if there are none. */
 export async function indexes(context: CallContext, key: string): Promise<Uint8Array> {
   const ring = await waitForRing(context);
-  if (!supports(ring, "search")) return new Uint8Array(0);
   const slot = slotOfKey(ring.settings, key);
   return (await askFirstOwner(context, databases.indexes, () => ({}), [slot])).catalog;
 }

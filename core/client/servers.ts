@@ -5,8 +5,7 @@ import { isOutage, MasterCalls, unknownOutcome } from "./master_calls.ts";
 import type { RingSource } from "./ring_source.ts";
 import { KvError, messageOf, UnreachableError } from "../platform/errors.ts";
 import type { Address, Method } from "../platform/ports.ts";
-import { RING_REQUEST, ringFromMessage } from "../ring/document.ts";
-import { supports } from "../ring/features.ts";
+import { ringFromMessage } from "../ring/document.ts";
 import { addressOf, type NodeRef, type Ring, sameRef } from "../ring/ring.ts";
 import { admin, routing } from "../rpc/messages.ts";
 import type {
@@ -31,12 +30,8 @@ const RECOVER_TIMEOUT_MS = 60_000;
  * The least timeout of a request to the archiver. After a crash, an archiver waits for 30 s before it stores anything.
  */
 const ARCHIVE_TIMEOUT_MS = 60_000;
-/**
- * How long a flush of a database waits for the archiver to take a cut, which keeps the data restorable. `FLUSH_NAME_MS`
- * is the wait for the archiver to accept a name for that cut.
- */
+/** How long a flush of a database waits for the archiver to take a cut, which keeps the data restorable. */
 const FLUSH_CUT_MS = 2000;
-const FLUSH_NAME_MS = 500;
 /**
  * The least timeout for replacing the secret that the machines of `kv server --peers` share. All ZooKeeper servers
  * restart during that.
@@ -101,36 +96,15 @@ export class Servers implements Admin {
   }
 
   async latestRing(): Promise<Ring> {
-    const message = await this.#masters.request(admin.confirmRing, {}, "read").catch((error) => {
-      // A master of release 0.6 does not know the call. It can still say which ring it has.
-      if (!(error instanceof KvError) || error.code !== "refused") throw error;
-      return this.#masters.request(routing.getRing, RING_REQUEST, "read");
-    });
-    return ringFromMessage(message);
+    return ringFromMessage(await this.#masters.request(admin.confirmRing, {}, "read"));
   }
 
   async drain(node: NodeRef): Promise<void> {
-    if (!await this.#drainsItself(node)) await this.#masters.request(admin.drain, { node }, "repeatable");
+    await this.#masters.request(admin.drain, { node }, "repeatable");
   }
 
   async undoDrain(node: NodeRef): Promise<Ring> {
     return ringFromMessage(await this.#masters.request(admin.undoDrain, { node }, "once"));
-  }
-
-  /**
-   * Asks the node itself to drain where that is necessary, and returns whether it did. While servers of release 0.6 may
-   * run, a live node must be asked directly, unless it is a voter of ZooKeeper.
-   */
-  async #drainsItself(node: NodeRef): Promise<boolean> {
-    const ring = await this.source.wait(this.timeoutMs);
-    if (supports(ring, "storedDrains")) return false;
-    if (addressOf(ring, node) === undefined && ring.departed?.some(({ id }) => id === node.id)) return false;
-    const address = await this.#addressOf(node);
-    const answer = await this.#call(address, routing.status, {}).catch((error: Error) => error);
-    if (answer instanceof UnreachableError) return false;
-    if ("machine" in answer && answer.machine !== undefined && supports(ring, "departures")) return false;
-    await this.#change(address, admin.drain, { node });
-    return true;
   }
 
   async switchPrimary(node: NodeRef): Promise<Ring> {
@@ -217,19 +191,8 @@ export class Servers implements Admin {
 
   async archive(request: ArchiveAction): Promise<ArchiveReply | undefined> {
     const timeoutMs = Math.max(this.timeoutMs, ARCHIVE_TIMEOUT_MS);
-    const reply = await this.#masters.request(admin.archive, { name: "", ...request }, "steps", timeoutMs)
-      .catch((error) => this.#unlessArchived(error));
-    return reply?.url ? reply : undefined;
-  }
-
-  /**
-   * Rethrows the error of an archive request, unless the master is too old to know the call. Such a cluster cannot have
-   * an archive.
-   */
-  #unlessArchived(error: unknown): undefined {
-    const isUnknownCall = error instanceof KvError && error.code === "refused";
-    if (!isUnknownCall || supports(this.source.current!, "termHistory")) throw error;
-    return undefined;
+    const reply = await this.#masters.request(admin.archive, { name: "", ...request }, "steps", timeoutMs);
+    return reply.url ? reply : undefined;
   }
 
   async markBeforeFlush(): Promise<void> {
@@ -240,10 +203,6 @@ export class Servers implements Admin {
       const cut = await transport.call(ring.writer, admin.markFlush, {}, FLUSH_CUT_MS);
       if (cut.isOff) return;
       if (cut.id === undefined) raise("unavailable", "the archiver has not cut the moment in time");
-      if (supports(ring, "flushRecords")) return;
-      // Only this process knows that the cut has come before its first delete.
-      const named = await transport.call(ring.writer, admin.markFlush, cut, FLUSH_NAME_MS);
-      if (named.id === undefined) raise("unavailable", "the archiver was interrupted");
     } catch (error) {
       this.options.log("warn", "a flush gets no moment of its own in the archive", {
         error: messageOf(error),

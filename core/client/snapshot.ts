@@ -8,7 +8,6 @@ import { findCut } from "./snapshot/cut.ts";
 import { Mirror } from "./snapshot/mirror.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { CUT_PATIENCE_MS } from "../platform/timing.ts";
-import { supports } from "../ring/features.ts";
 
 const CHECK_PERIOD_MS = 50;
 /** How long each successive attempt at a cut may hold writes. The last attempts are for slow disks and networks. */
@@ -35,17 +34,16 @@ interface HoldNeeds {
 export async function takeSnapshot(
   context: CallContext,
   sink: SnapshotSink,
-): Promise<{ readonly isOfOneMoment: boolean }> {
+): Promise<void> {
   const { signal, source, timeoutMs } = context;
   const ring = await abortable(source.wait(timeoutMs), signal);
   const mirror = new Mirror(context, sink, ring);
-  const reachCut = ring.slots.length === 1 && supports(ring, "streamCuts") ? cutInStream : cutByHolds;
+  const reachCut = ring.slots.length === 1 ? cutInStream : cutByHolds;
   const needs: HoldNeeds = { leastMs: 0 };
   try {
     for (;;) {
       const cut = await reachCut(context, mirror, needs);
-      if (cut === undefined || sink.atCut === undefined) return { isOfOneMoment: cut !== undefined };
-      if (!await followUntil(context, mirror, sink.atCut(cut))) return { isOfOneMoment: true };
+      if (sink.atCut === undefined || !await followUntil(context, mirror, sink.atCut(cut))) return;
     }
   } finally {
     mirror.close();
@@ -81,17 +79,15 @@ async function cutInStream(context: CallContext, mirror: Mirror): Promise<Cut> {
 
 /**
  * Finds a cut by having all owners briefly pause their writes, and brings the mirror's sink exactly to it. Later
- * changes are held back from the sink. On servers that are too old to give a cut, it returns undefined once the sink
- * has all rows.
+ * changes are held back from the sink.
  */
-async function cutByHolds(context: CallContext, mirror: Mirror, needs: HoldNeeds): Promise<Cut | undefined> {
+async function cutByHolds(context: CallContext, mirror: Mirror, needs: HoldNeeds): Promise<Cut> {
   const { clock, random, source, timeoutMs } = context;
   let firstMs: number | undefined;
   for (let attempt = 0, notBeforeMs = -Infinity;; attempt++) {
     for (mirror.check(); !mirror.isComplete || clock.monotonicMs() < notBeforeMs; mirror.check()) {
       await pause(context, CHECK_PERIOD_MS);
     }
-    if (!supports(source.current!, "transactions")) return undefined;
     const startMs = clock.monotonicMs();
     firstMs ??= startMs;
     const holdMs = Math.max(needs.leastMs, HOLDS_MS[Math.min(attempt, HOLDS_MS.length - 1)]!);

@@ -60,7 +60,7 @@ async function startRedis(stack: AsyncDisposableStack, ...flags: string[]) {
 /** Imports into a new cluster. `atFirstPut` runs before any put is answered. */
 async function imported(words: readonly string[], atFirstPut: () => unknown = () => {}) {
   const cluster = new MemoryCluster();
-  cluster.limitValues(1024);
+  cluster.limits.keyBytesMax = 1024;
   let first: Promise<unknown> | undefined;
   cluster.onPut = () => first ??= Promise.resolve(atFirstPut());
   const timeout = words.includes("--timeout-ms") ? [] : PATIENT;
@@ -109,15 +109,15 @@ test(
 
     await cli("-n", 3, "SET", "twice", "3");
     await cli("-n", 17, "SET", "beyond", "17");
-    await cli("RPUSH", "list", ...Array(600).keys(), "x".repeat(1025));
-    await cli("SETRANGE", "large", 1024, "x");
+    await cli("XGROUP", "CREATE", "stream", "x".repeat(1025), 0, "MKSTREAM");
+    await cli("SET", "k".repeat(1025), "x");
     await cli("SET", "late", "1", "EXAT", 253_402_300_799);
     const refused = await imported([url]);
     assertEquals([refused.code, refused.keys], [2, 0]);
     for (
       const cause of [
-        "list: an element has 1025",
-        "large: the value has 1025",
+        "stream: a group or consumer has a name of 1025",
+        "the key has 1025",
         "beyond (database 17): kv has databases 0 to 15",
       ]
     ) {
@@ -138,12 +138,15 @@ test("Redis: a source that expires keys, changes, freezes or has lost its master
   assertEquals([...expiring.cluster.stored.values()].filter(({ ttlMs }) => ttlMs === undefined), []);
 
   await fill(3000);
-  const grow = "for i = 1, 3000 do redis.call('setrange', 'k' .. i, 1024, 'x') end";
+  const grow = `for i = 1, 3000 do
+    redis.call('del', 'k' .. i)
+    redis.call('xgroup', 'create', 'k' .. i, string.rep('x', 1025), 0, 'mkstream')
+  end`;
   const changed = await imported([url], () => cli("EVAL", grow, 0));
   assertEquals(changed.code, 5);
   assertMatch(
     changed.err,
-    /the value has 1025[^]* keys were written\. \d+ keys changed after the first pass/,
+    /a name of 1025[^]* keys were written\. \d+ keys changed after the first pass/,
   );
 
   await fill(3000);

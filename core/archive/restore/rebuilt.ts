@@ -61,10 +61,9 @@ export class Rebuilt {
   }
 
   /** Passes all rows to the sink, as `Client.snapshot` does for a live cluster. */
-  async snapshot(sink: SnapshotSink): Promise<{ readonly isOfOneMoment: boolean }> {
+  async snapshot(sink: SnapshotSink): Promise<void> {
     for (const slot of this.cut.places.keys()) await this.pacer.run(this.spool.copyTo(sink, slot));
     sink.setClocks(this.#aheadMs);
-    return { isOfOneMoment: true };
   }
 
   get #aheadMs(): number[] {

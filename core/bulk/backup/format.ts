@@ -6,16 +6,10 @@
 import type { User } from "../../../proto/gen/kv/v1/ring.ts";
 
 /**
- * The newest format, for a backup with keys in databases from 16 up, or with the types of Redis' modules. Readers
- * ignore fields that they do not know.
+ * The format that kv writes. Each format only adds kinds of keys to the one before, so one reader reads them all.
+ * Readers ignore fields that they do not know.
  */
 export const FORMAT = 4;
-/** The format of a backup with long values, TTLs on fields or an empty key, unless it needs a newer one. */
-export const LONG_VALUES_FORMAT = 3;
-/** The format of a backup with collections or databases other than 0, unless it needs a newer one. */
-export const COLLECTIONS_FORMAT = 2;
-/** A backup with only strings of database 0 has this format, which every release reads. */
-export const STRINGS_FORMAT = 1;
 /** The first bytes of the uncompressed text, in every format. */
 export const SIGNATURE = '{"kvBackup"';
 
@@ -24,9 +18,9 @@ export interface Header {
   readonly slots: number;
   /** The moment of the backup, in milliseconds since 1970. */
   readonly atMs: number;
-  /** Whether all slots were saved at the same moment. Otherwise each slot is of a moment of its own. */
+  /** Whether all slots were saved at the same moment. In an old backup, each may be of a moment of its own. */
   readonly isOfOneMoment: boolean;
-  /** The cluster's users. Undefined if the backup was made by an older kv, or by a user who may not read them. */
+  /** The cluster's users. Undefined in an old backup, or if it was made by a user who may not read them. */
   readonly users: readonly User[] | undefined;
 }
 

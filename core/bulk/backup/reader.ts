@@ -1,14 +1,6 @@
 /** Reads and validates a backup as a stream. Memory is bounded by the longest element, whatever the file claims. */
 
-import {
-  COLLECTIONS_FORMAT,
-  FORMAT,
-  type Header,
-  LONG_VALUES_FORMAT,
-  SIGNATURE,
-  slotOrder,
-  STRINGS_FORMAT,
-} from "./format.ts";
+import { FORMAT, type Header, SIGNATURE, slotOrder } from "./format.ts";
 import { LeftOut } from "./left_out.ts";
 import { usersFromJson } from "./users.ts";
 import { ContentParser, type LineContent } from "../content.ts";
@@ -34,10 +26,6 @@ export type SavedKey = Entry;
 export interface Summary extends Header {
   /** The number of keys. Unlike the counts in the file, it leaves out the rows of function libraries. */
   readonly keys: number;
-  /**
-   * The number of keys that are not strings of database 0, plus the internal rows, such as those of function libraries.
-   */
-  readonly otherKeys: number;
   /** An upper bound on the versions that the cluster had given out when the backup ended. */
   readonly versions: number;
   /**
@@ -47,7 +35,6 @@ export interface Summary extends Header {
   /** The highest database that has keys. */
   readonly highestDatabase: number;
   readonly longestKeyBytes: number;
-  readonly longestValueBytes: number;
   readonly leftOut: LeftOut;
 }
 
@@ -148,11 +135,9 @@ class Parser {
   #functionRows = 0;
   readonly #totals = {
     keys: 0,
-    otherKeys: 0,
     versions: 0,
     highestDatabase: 0,
     longestKeyBytes: 0,
-    longestValueBytes: 0,
   };
   #slot = newSlot();
   /** The further slices of the key in the latest line, if it has any. */
@@ -198,12 +183,8 @@ class Parser {
     if (typeof kvBackup === "number" && kvBackup > FORMAT) {
       throw new FieldError(`it has format ${kvBackup}, and this kv reads up to ${FORMAT}: use a newer kv`);
     }
-    if (
-      ![STRINGS_FORMAT, COLLECTIONS_FORMAT, LONG_VALUES_FORMAT, FORMAT].some((format) =>
-        format === kvBackup
-      ) ||
-      typeof clusterId !== "string"
-    ) {
+    const isFormat = typeof kvBackup === "number" && Number.isInteger(kvBackup) && kvBackup >= 1;
+    if (!isFormat || typeof clusterId !== "string") {
       throw new FieldError("not the header of a backup");
     }
     const slots = integerField(fields, "slots", 1, MSN_MAX);
@@ -242,10 +223,8 @@ class Parser {
     const totals = this.#totals;
     if ("version" in fields) this.#noteVersion(fields, "version");
     totals.longestKeyBytes = Math.max(totals.longestKeyBytes, key.length, sizes.nameBytes ?? 0);
-    totals.longestValueBytes = Math.max(totals.longestValueBytes, sizes.valueBytes);
     if (part?.isFirst ?? true) {
       this.#checkUnique(name);
-      if (space > 0 || (part?.type ?? "string") !== "string") totals.otherKeys++;
       if (space === Space.System) this.#functionRows++;
       else totals.highestDatabase = Math.max(totals.highestDatabase, space);
       this.#slot.keys++;

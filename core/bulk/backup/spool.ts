@@ -1,13 +1,10 @@
 /** Holds a snapshot of the cluster while it is taken: the latest changes in memory, all else in a temporary file. */
 
 import { RecordBuffer } from "../record_buffer.ts";
-import { COLLECTIONS_FORMAT, FORMAT, LONG_VALUES_FORMAT, STRINGS_FORMAT } from "./format.ts";
-import { isHighDatabase } from "../../platform/spaces.ts";
 import { mergeRuns, RunIndex, type RunRecord } from "../runs.ts";
 import type { Extent, ScratchFile } from "../scratch_file.ts";
 import type { SavedRow, SnapshotSink } from "../../client/api.ts";
 import {
-  isModuleType,
   keyOfName,
   type RowName,
   rowName,
@@ -16,11 +13,8 @@ import {
   spaceOfName,
   STORED_TYPE_NAMES,
 } from "../../keyspace/rows.ts";
-import { PagedString } from "../../keyspace/tree/paged_string.ts";
-import { stubIn } from "../../keyspace/tree/stub.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
-import { VALUE_BYTES_MAX } from "../../platform/limits.ts";
 import { hasDeadlines, shiftDeadlines } from "../../keyspace/tree/deadlines.ts";
 import type { Steps } from "../../keyspace/steps.ts";
 import { NO_VALUE } from "../entry.ts";
@@ -66,8 +60,6 @@ export interface SlotRows {
 
 /** Collects the rows of a snapshot, and returns them sorted. The last write of each row counts. */
 export class SnapshotBuffer implements SnapshotSink {
-  /** The oldest format of backup that has room for all rows so far. */
-  format = STRINGS_FORMAT;
   /** Whether any hash so far had a TTL on a field. */
   hasFieldTtls = false;
   /** The number of keys received so far. A key that has changed counts again. */
@@ -97,11 +89,6 @@ export class SnapshotBuffer implements SnapshotSink {
     const { space, key, value } = row;
     const code = codeOf(row);
     this.hasFieldTtls ||= hasDeadlines({ type: code as RowType, value });
-    this.format = Math.max(
-      this.format,
-      this.hasFieldTtls || key.length === 0 ? LONG_VALUES_FORMAT : STRINGS_FORMAT,
-      formatFor(space, code, value),
-    );
     this.#add(slot, space, key, encodeRowHead(row), value);
     if (space !== Space.Pages) this.progress(++this.keysRead);
   }
@@ -261,15 +248,6 @@ export function decodeRow(name: RowName, content: Uint8Array, aheadMs?: number):
   if (type === head[TYPE]) return row;
   if (aheadMs === undefined) return { ...row, hasStoredDeadlines: true };
   return { ...row, value: shiftDeadlines({ type: RowType.Hash, value: row.value }, -aheadMs).value };
-}
-
-function formatFor(space: number, type: number, value: Uint8Array): number {
-  const isLong = type === RowType.PagedString
-    ? PagedString.stored(value, () => undefined).length > VALUE_BYTES_MAX
-    : space === Space.Pages && stubIn(value) !== undefined;
-  if (isHighDatabase(space) || isModuleType(type as RowType)) return FORMAT;
-  if (isLong) return LONG_VALUES_FORMAT;
-  return type === RowType.String && space === 0 ? STRINGS_FORMAT : COLLECTIONS_FORMAT;
 }
 
 function newTable(): Table {

@@ -31,7 +31,7 @@ export class SpooledData implements SavedData {
   async check(scope: Scope, progress: (keys: number) => void): Promise<Summary> {
     const { pacer, facts } = this;
     const leftOut = new LeftOut();
-    const totals = { keys: 0, otherKeys: 0, highestDatabase: 0, longestKeyBytes: 0, longestValueBytes: 0 };
+    const totals = { keys: 0, highestDatabase: 0, longestKeyBytes: 0 };
     for (const slot of slotOrder(facts.slots)) {
       const rows = await pacer.run(this.spool.rowsOf(slot));
       for (const row of rows.keys()) {
@@ -40,7 +40,6 @@ export class SpooledData implements SavedData {
           await pacer.pause();
         }
         if (!isIn(scope, row)) continue;
-        if (row.space > 0 || row.type !== undefined) totals.otherKeys++;
         if (row.space === Space.System) continue;
         if (row.type !== undefined && !await pacer.run(isWhole(storedOf(row, rows)))) {
           this.#damaged.add(nameOf(row));
@@ -51,8 +50,6 @@ export class SpooledData implements SavedData {
         totals.highestDatabase = Math.max(totals.highestDatabase, row.space);
         const nameBytes = row.type === "stream" ? await this.#longestName(row, rows) : 0;
         totals.longestKeyBytes = Math.max(totals.longestKeyBytes, row.key.length, nameBytes);
-        // Elements are not measured: a cluster that has stored them had the fixed limits that all newer ones have.
-        totals.longestValueBytes = Math.max(totals.longestValueBytes, row.value.length);
       }
     }
     return { ...facts, ...totals, leftOut };

@@ -31,8 +31,8 @@ export async function usersOf(client: Client, ring: Ring): Promise<readonly User
 }
 
 /**
- * Returns a user's JSON for a backup. Older servers stored any hash and any access level, so invalid ones are replaced
- * by what they amount to.
+ * Returns a user's JSON for a backup. An old ring may hold any hash and any access level, so invalid ones are
+ * replaced by what they amount to.
  */
 export function userToJson(
   { name, tokenHash, admin, rules, acl, serverWide }: User,

@@ -1,6 +1,6 @@
 /** Writes the lines of a backup, and compresses them. */
 
-import type { Header } from "./format.ts";
+import { FORMAT, type Header } from "./format.ts";
 import { LeftOut } from "./left_out.ts";
 import { userToJson } from "./users.ts";
 import { ContentWriter } from "../content.ts";
@@ -52,9 +52,9 @@ export class BackupWriter implements AsyncDisposable {
     return this.#keys;
   }
 
-  async header(format: number, { clusterId, slots, atMs, isOfOneMoment, users }: Header): Promise<void> {
-    const fields = { clusterId, slots, atMs, oneMoment: isOfOneMoment, users: users?.map(userToJson) };
-    await this.#write(jsonLine({ kvBackup: format, ...fields }));
+  async header({ clusterId, slots, atMs, users }: Omit<Header, "isOfOneMoment">): Promise<void> {
+    const fields = { clusterId, slots, atMs, oneMoment: true, users: users?.map(userToJson) };
+    await this.#write(jsonLine({ kvBackup: FORMAT, ...fields }));
   }
 
   /**

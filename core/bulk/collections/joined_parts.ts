@@ -59,7 +59,7 @@ export class JoinedParts {
 
 /**
  * Writes a batch of a collection's members. A node may refuse a large batch from {@link JoinedParts}, if it is short of
- * memory or of an older release. The batch is then written in small ones, and the result is that of the last.
+ * memory. The batch is then written in small ones, and the result is that of the last.
  */
 export async function writeOrSplit<T>(
   entry: Entry,

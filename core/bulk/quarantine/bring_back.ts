@@ -67,12 +67,6 @@ function effectNow(
 }
 
 async function presentOf(client: Client, { db, key }: OldKey): Promise<Present | undefined> {
-  try {
-    // Older servers know only this call. It refuses a collection, and a long string.
-    if (db === 0 && key.length > 0) return await client.get(key);
-  } catch (error) {
-    if (!(error instanceof KvError && ["refused", "too-large"].includes(error.code))) throw error;
-  }
   const info = await client.databases.describe(db, key, { value: true });
   return info === undefined || info.type === "string" ? info : { ...info, collection: info.type };
 }
@@ -96,7 +90,7 @@ async function planOf(to: Destination, write: OldWrite, withAbsent: boolean): Pr
 }
 
 /**
- * Whether a key already holds what the old write would give it. An older kv wrote no TTLs into the files, so a write
+ * Whether a key already holds what the old write would give it. Old quarantine files have no TTLs, so a write
  * without one does not remove the TTL of an equal value.
  */
 function isSame(write: OldWrite, present: Present | undefined, clock: Clock): boolean {

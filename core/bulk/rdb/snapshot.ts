@@ -35,7 +35,6 @@ export interface RdbJob {
 
 export interface RdbSummary {
   readonly keys: number;
-  readonly isOfOneMoment: boolean;
   readonly hasFieldTtls: boolean;
   /** Whether the file defines search indexes, which only kv reads. */
   readonly hasIndexes: boolean;
@@ -48,7 +47,7 @@ export async function writeRdb(job: RdbJob): Promise<RdbSummary> {
   const slots = (await client.ring()).slots.length;
   const functionRows: SavedRow[] = [];
   const spool = new SnapshotBuffer(scratch, (read) => progress?.(read, 0), SPOOL_BYTES);
-  const { isOfOneMoment } = await client.snapshot(spool, { signal: pacer.signal });
+  await client.snapshot(spool, { signal: pacer.signal });
   const hasFieldTtls = spool.hasFieldTtls && await pacer.run(findFieldTtl(spool, slots, job));
   const differing = new KeyList(job.warn, false);
   const differs = ({ key, space }: Entry, how: string) => differing.add(keyName(key, space), how);
@@ -75,7 +74,7 @@ export async function writeRdb(job: RdbJob): Promise<RdbSummary> {
   writer.indexes(indexes);
   writer.end();
   differing.print();
-  return { keys, isOfOneMoment, hasFieldTtls, hasIndexes: indexes.length > 0, moduleTypes };
+  return { keys, hasFieldTtls, hasIndexes: indexes.length > 0, moduleTypes };
 }
 
 function* findFieldTtl(spool: SnapshotBuffer, slots: number, { isWanted }: RdbJob): Steps<boolean> {

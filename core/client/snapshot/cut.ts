@@ -12,10 +12,10 @@
 
 import type { Cut, LogPosition } from "../api.ts";
 import type { CallContext } from "../owners.ts";
+import { known } from "../../platform/assert.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Address } from "../../platform/ports.ts";
 import { OUTAGE_MS, SKEW_MS } from "../../platform/timing.ts";
-import { supports } from "../../ring/features.ts";
 import { ownerAddress, type Ring } from "../../ring/ring.ts";
 import { databases } from "../../rpc/messages.ts";
 
@@ -51,22 +51,24 @@ export async function findCut(
   const release = async ([address, slots]: [Address, number[]], timeoutMs: number) => {
     const askedMs = clock.wallMs();
     const reply = await transport.call(address, databases.release, { id }, timeoutMs);
-    const skewMs = skewOf(reply.wallMs ?? askedMs, askedMs, clock.wallMs());
-    if (slots.includes(0)) time = { atMs: reply.wallMs ?? askedMs, skewMs };
+    const wallMs = known(reply.wallMs, "the time of a cut");
+    const skewMs = skewOf(wallMs, askedMs, clock.wallMs());
+    if (slots.includes(0)) time = { atMs: wallMs, skewMs };
     for (const [i, slot] of slots.entries()) {
       if (reply.epochs[i] !== ring.slots[slot]!.epoch) {
         throw new KvError("unavailable", `slot ${slot} has another owner now`, { slot });
       }
-      positions[slot] = { lsn: reply.lsns[i]!, term: reply.slots[i]?.term };
-      seals.add(reply.slots[i]?.seal);
-      keys += reply.slots[i]?.keys ?? 0;
-      aheadMs[slot] = skewMs + (reply.offsetsMs[i] ?? 0);
+      const atCut = reply.slots[i]!;
+      positions[slot] = { lsn: reply.lsns[i]!, term: atCut.term };
+      seals.add(atCut.seal);
+      keys += atCut.keys;
+      aheadMs[slot] = skewMs + reply.offsetsMs[i]!;
     }
   };
   try {
     await Promise.all([...nodes].map(hold));
-    // A lone owner releases all its slots in one turn.
-    if (nodes.size > 1 && supports(ring, "notedCuts")) await Promise.all([...nodes.keys()].map(note));
+    // A single owner releases all its slots in one turn.
+    if (nodes.size > 1) await Promise.all([...nodes.keys()].map(note));
   } catch (error) {
     await Promise.allSettled([...nodes].map((node) => release(node, SLACK_MS)));
     throw error;

@@ -10,7 +10,6 @@ import { KvError, messageOf } from "../../platform/errors.ts";
 import { UNTAKEN_MAX } from "../../platform/limits.ts";
 import type { Address, Outgoing } from "../../platform/ports.ts";
 import { spaceWithNumber } from "../../platform/spaces.ts";
-import { supports } from "../../ring/features.ts";
 import { rangeOf } from "../../ring/keys.ts";
 import { ownerAddress, type Ring } from "../../ring/ring.ts";
 import { isTicket } from "../../ring/tickets.ts";
@@ -33,6 +32,7 @@ const ALL_ROWS = {
   pages: true,
   longValues: true,
   wideTags: true,
+  storedDeadlines: true,
 };
 /**
  * The snapshot fails if all rows of a slot are sent more often than this before a cut. An owner sends them again when
@@ -66,7 +66,7 @@ interface MirroredSlot {
    */
   isListed: boolean;
   lsn: number;
-  /** The term that has `lsn`, by which an owner checks that it has the same history. Older owners name none. */
+  /** The term that has `lsn`, by which an owner checks that it has the same history. */
   term: string | undefined;
   /**
    * The slot's LSN in the last cut that the sink has reached, if the sink has `continuity`. `namesThrough` is this LSN
@@ -95,10 +95,10 @@ export class Mirror {
   readonly #slots: readonly MirroredSlot[];
   readonly #feeds = new Map<Address, NodeWatch>();
   /**
-   * The rows and changes that have arrived while delivery to the sink is paused (frozen) for a cut, with the times of
-   * their arrival. It is undefined while delivery runs.
+   * The rows and changes that have arrived while delivery to the sink is paused (frozen) for a cut. It is undefined
+   * while delivery runs.
    */
-  #backlog: { readonly slot: number; readonly news: SlotNews; readonly atMs: number }[] | undefined;
+  #backlog: { readonly slot: number; readonly news: SlotNews }[] | undefined;
   /** The term of each slot at the moment when delivery to the sink was paused for a cut. */
   #frozenTerms: readonly (string | undefined)[] = [];
   #failure: Error | undefined;
@@ -111,19 +111,8 @@ export class Mirror {
    */
   #wanted: { readonly id: number; askedMs: number; cut?: Cut } | undefined;
   #heardMs = -Infinity;
-  /**
-   * Whether all owners send a row's absolute expiry time, by its slot's clock. Otherwise some send only the remaining
-   * TTL, which counts from its arrival, so that a stall lengthens it.
-   */
-  readonly #hasStoredTimes: boolean;
-  /**
-   * Whether all open streams, and the backlog, carry the deadlines of hash fields as they are stored, by the slot's
-   * clock.
-   */
-  #hasStoredDeadlines = false;
 
   constructor(private readonly context: CallContext, private readonly sink: SnapshotSink, ring: Ring) {
-    this.#hasStoredTimes = supports(ring, "storedTimes");
     const from = sink.continuity?.from;
     if (from !== undefined && from.length !== ring.slots.length) throw new ForkedHistory(0);
     this.#slots = ring.slots.map((_, slot) => mirroredSlot(slot, from?.[slot]));
@@ -141,7 +130,6 @@ export class Mirror {
     signal.throwIfAborted();
     if (source.replacement !== undefined) throw source.replacement;
     if (this.#failure !== undefined) throw this.#failure;
-    this.#followLevel(source.current!);
     this.#subscribe(source.current!);
     if (this.sink.hasRoom?.() === false) return this.#waitForSink();
     for (const feed of this.#feeds.values()) this.#acknowledge(feed);
@@ -151,16 +139,6 @@ export class Mirror {
         slot,
       });
     }
-  }
-
-  /**
-   * Reopens the owners' streams once the ring's level lets them send the expiry times of hash fields as stored, by the
-   * slot's clock. An archive's snapshot outlasts an upgrade, but a stream keeps the form of times that it began with.
-   */
-  #followLevel(ring: Ring): void {
-    if (this.#hasStoredDeadlines || !supports(ring, "storedDeadlines") || this.#backlog !== undefined) return;
-    this.#hasStoredDeadlines = true;
-    for (const { slot } of this.#slots) this.reconnect(slot);
   }
 
   /**
@@ -231,22 +209,22 @@ export class Mirror {
   thaw(): void {
     const backlog = this.#backlog ?? [];
     this.#backlog = undefined;
-    for (const { slot, news, atMs } of backlog) this.#apply(slot, news, atMs);
+    for (const { slot, news } of backlog) this.#apply(slot, news);
   }
 
   /** Gives the sink the waiting changes up to the cut. Delivery stays paused, so the changes beyond the cut wait on. */
   stopAt({ positions, aheadMs }: Cut): void {
-    this.#backlog = this.#backlog!.map(({ slot, news, atMs }) => {
+    this.#backlog = this.#backlog!.map(({ slot, news }) => {
       const { lsn } = positions[slot]!;
-      this.#apply(slot, news, atMs, lsn);
+      this.#apply(slot, news, lsn);
       const changes = news.changes.filter(({ version }) => version > lsn);
-      return { slot, news: { ...news, changes }, atMs };
+      return { slot, news: { ...news, changes } };
     });
     for (const each of this.#slots) {
       each.listings = 0;
       if (this.sink.continuity !== undefined) each.cutLsn = positions[each.slot]!.lsn;
     }
-    if (this.#hasStoredTimes) this.sink.setClocks(aheadMs);
+    this.sink.setClocks(aheadMs);
   }
 
   /** Replaces the stream of this slot, which may have broken in silence. */
@@ -288,14 +266,13 @@ export class Mirror {
 
   #ask(each: MirroredSlot, address: Address): void {
     const { clock } = this.context;
-    // An older owner confirms a resumed watch only by its next change.
+    // Without a term, the owner confirms a resumed watch only by its next change.
     if (each.isListed && each.term === undefined) each.waitedSinceMs = undefined;
     else if (each.waitedSinceMs === undefined) this.#await(each, `${address} does not answer`);
     const { stream } = each.feed = this.#feeds.get(address) ?? this.#open(address);
     const { slot, cursor } = each;
     const lsn = each.isListed || cursor !== undefined ? each.lsn : 0;
     each.namesThrough = each.cutLsn;
-    // An older owner ignores the cursor, and starts over.
     const place = {
       slot,
       lsn,
@@ -308,8 +285,7 @@ export class Mirror {
     const wanted = this.cut === undefined ? this.#wanted : undefined;
     if (wanted !== undefined) wanted.askedMs = clock.wallMs();
     this.#heardMs = clock.monotonicMs();
-    const storedDeadlines = this.#hasStoredDeadlines;
-    stream.send({ ...ALL_ROWS, storedDeadlines, places: [place], taken: 0, cut: wanted?.id });
+    stream.send({ ...ALL_ROWS, places: [place], taken: 0, cut: wanted?.id });
   }
 
   #await(each: MirroredSlot, trouble: string): void {
@@ -362,7 +338,7 @@ export class Mirror {
   }
 
   #take(each: MirroredSlot, news: SlotNews): void {
-    const { clock, source } = this.context;
+    const { source } = this.context;
     const { slot } = each;
     const { place, refused, stretch, resumption, cut } = news;
     if (refused !== undefined) return this.#interrupt(each, errorFromDetail(refused));
@@ -375,8 +351,8 @@ export class Mirror {
       const message = `slot ${slot} changes faster than this client reads it: give the client more CPU time`;
       throw new KvError("unavailable", message, { slot });
     }
-    if (this.#backlog === undefined) this.#apply(slot, news, clock.wallMs());
-    else this.#backlog.push({ slot, news, atMs: clock.wallMs() });
+    if (this.#backlog === undefined) this.#apply(slot, news);
+    else this.#backlog.push({ slot, news });
     each.lsn = place!.lsn;
     each.term = place!.term;
     each.cursor = place!.cursor;
@@ -415,12 +391,12 @@ export class Mirror {
     this.stopAt(wanted.cut);
   }
 
-  #apply(slot: number, news: SlotNews, atMs: number, throughLsn = Infinity): void {
+  #apply(slot: number, news: SlotNews, throughLsn = Infinity): void {
     const { sink } = this;
     const put = (entry: ListedEntry) => {
       if (entry.space === undefined && isTicket(entry.key)) return;
       if (entry.isKept) sink.continuity!.keep(slot, spaceOf(entry), entry.key, entry.version);
-      else sink.put(slot, this.#rowOf(entry, atMs));
+      else sink.put(slot, rowOf(entry));
     };
     for (const change of news.changes) {
       if (change.version > throughLsn) break;
@@ -430,17 +406,13 @@ export class Mirror {
     if (isFirst(news)) sink.clear(slot);
     news.stretch?.entries.forEach(put);
   }
+}
 
-  #rowOf(entry: ListedEntry, atMs: number): SavedRow {
-    const { key, value, version, type, ttlMs, expiresAtMs } = entry;
-    const expiresMs = ttlMs === 0
-      ? undefined
-      : this.#hasStoredTimes
-      ? known(expiresAtMs, "an expiry time")
-      : atMs + ttlMs;
-    const row = { space: spaceOf(entry), key, value, version, type, expiresMs };
-    return type === "hash" && this.#hasStoredDeadlines ? { ...row, hasStoredDeadlines: true } : row;
-  }
+function rowOf(entry: ListedEntry): SavedRow {
+  const { key, value, version, type, ttlMs, expiresAtMs } = entry;
+  const expiresMs = ttlMs === 0 ? undefined : known(expiresAtMs, "an expiry time");
+  const row = { space: spaceOf(entry), key, value, version, type, expiresMs };
+  return type === "hash" ? { ...row, hasStoredDeadlines: true } : row;
 }
 
 function spaceOf({ space }: Pick<ListedEntry, "space">): number {

@@ -91,7 +91,7 @@ export async function checkSnapshot(
     if (entry.part?.isLast ?? true) strays++;
     return false;
   });
-  const admission = new Admission({ ...await clusterLimits(client), hasTypes: true, clock });
+  const admission = new Admission(await clusterLimits(client));
   const rejected = new KeyList(warn, false);
   const pacer = new Pacer(clock, STEP_MS);
   const groups = inBatches(taken.map(sourceKeyOf), sizeOf, STEP_BYTES);

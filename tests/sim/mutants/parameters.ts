@@ -84,8 +84,8 @@ export const PARAMETER_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core/bulk", { test: "tests/unit/bulk/import_test.ts", filter: "thousand years" }, [[
     "load: a distant date is refused",
     "load.ts",
-    "!capacity.hasTypes && expiresMs",
-    "expiresMs",
+    "expiresMs > EXPIRY_MS_MAX",
+    "expiresMs > 5e12",
     "kv cannot import its own files",
   ]]),
 ];

@@ -97,25 +97,17 @@ Deno.test("restore: 2 MiB of control bytes come back, a distant date is kept, an
   assert(Number(target.redis(0, "PTTL", "long")) > 9.999 * TTL_MS_MAX);
 });
 
-for (const reportsLimits of [true, false]) {
-  Deno.test(`restore: smaller limits are named before the first write (reported: ${reportsLimits})`, async () => {
-    const source = new MemoryCluster().store("a", "1").store("big", "x".repeat(2000)).store(
-      "k".repeat(99),
-      "",
-    );
-    await using backup = await backupOf(source);
-    const target = Object.assign(newCluster(), {
-      reportsLimits,
-      limits: { keyBytesMax: 64, valueBytesMax: 1024 },
-      level: 3,
-    });
-    const { code, err } = await backup.restore(target);
-    assertEquals([code, target.stored.size, target.asked], [2, 0, []]);
-    assertStringIncludes(err, "big: the value has 2000 bytes, over the limit of 1024");
-    assertStringIncludes(err, "--key-bytes-max 99 and upgrade all its servers");
-    assertMatch((await backup.restore(target, "--skip")).err, /^1 keys were restored; 2 were skipped$/m);
-  });
-}
+Deno.test("restore: smaller limits are named before the first write", async () => {
+  const source = new MemoryCluster().store("big", "x".repeat(2000)).store("k".repeat(99), "");
+  await using backup = await backupOf(source);
+  const target = Object.assign(newCluster(), { limits: { keyBytesMax: 64, valueBytesMax: 1024 } });
+  const { code, err } = await backup.restore(target);
+  assertEquals([code, target.stored.size, target.asked], [2, 0, []]);
+  assertStringIncludes(err, "the key has 99 bytes, over the limit of 64");
+  assertMatch(err, /cannot store 1 of 2 keys.* --key-bytes-max 99$/m);
+  assertMatch((await backup.restore(target, "--skip")).err, /^1 keys were restored; 1 were skipped$/m);
+  assertEquals(target.redis(0, "STRLEN", "big"), 2000, "valueBytesMax binds only native puts");
+});
 
 Deno.test("restore: a failure after the first write has a count and exit code 5", async () => {
   await using backup = await backupOf(new MemoryCluster().store("a", "1").store("b", "2").store("c", "3"));
@@ -266,7 +258,7 @@ Deno.test("backup: a power loss leaves the old file or the new one, and after su
   const save = async (disk: SimDisk, keys: number) => {
     using file = new PartialFile({ disk, random }, path);
     await using writer = new BackupWriter(clock, file);
-    await writer.header(1, { ...HEADER, isOfOneMoment: true, users: [] });
+    await writer.header({ ...HEADER, users: [] });
     const row = { space: 0, version: 1, type: undefined, expiresMs: undefined };
     const rows = Array.from(
       { length: keys },

@@ -25,7 +25,6 @@ import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { KEY_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from "../../../core/platform/limits.ts";
 import type { Lane } from "../../../core/router/backend.ts";
-import { FEATURES, LEVEL } from "../../../core/ring/features.ts";
 import { fnv1a32, slotOf } from "../../../core/ring/keys.ts";
 import { SlotStatus, StatusReply } from "../../../proto/gen/kv/v1/kv.ts";
 import type { Completion, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
@@ -42,9 +41,6 @@ export class MemoryCluster extends FakeClient {
   tellsTime = false;
   readonly stored = new Map<string, Listed>();
   limits = { keyBytesMax: KEY_BYTES_MAX, valueBytesMax: VALUE_BYTES_MAX };
-  /** False: like an older server, it names its limits only in errors. */
-  reportsLimits = true;
-  level = LEVEL;
   /** Runs while a put or a delete is in flight. It may throw. */
   onPut: (key: string) => unknown = () => {};
   /** All keys but the strings of database 0. Its clock runs. */
@@ -67,12 +63,6 @@ export class MemoryCluster extends FakeClient {
     watch: (_db, what, options) => this.watch(what, options),
   };
   #inFlightBytes = 0;
-
-  /** The setting binds all values only in a cluster with older servers. */
-  limitValues(bytes: number): void {
-    this.limits.valueBytesMax = bytes;
-    this.level = FEATURES.largeValues.level - 1;
-  }
 
   /** Runs a Redis command. */
   redis(db: number, ...words: string[]): Plain {
@@ -125,7 +115,6 @@ export class MemoryCluster extends FakeClient {
     const ring = await super.ring();
     return {
       ...ring,
-      level: this.level,
       settings: { ...ring.settings, msn: MSN },
       slots: ring.slots.slice(0, MSN),
     };
@@ -146,7 +135,7 @@ export class MemoryCluster extends FakeClient {
         keys: slot === 0 ? this.stored.size + this.keyspace.keys.size - functionRows : 0,
         functionRows,
       })),
-      ...this.reportsLimits ? this.limits : {},
+      ...this.limits,
     };
     return { ring, servers: [{ address: "node:1", node: undefined, reply }] };
   }
@@ -201,7 +190,7 @@ export class MemoryCluster extends FakeClient {
     if (error !== undefined) throw await Promise.resolve(error);
   }
 
-  override async snapshot(sink: SnapshotSink): Promise<{ isOfOneMoment: boolean }> {
+  override async snapshot(sink: SnapshotSink): Promise<void> {
     for await (const { key, value, version, ttlMs } of this.list("")) {
       const expiresMs = ttlMs === undefined ? undefined : Date.now() + ttlMs;
       sink.put(slotOf(fnv1a32(key), MSN), { space: 0, key, value, version, type: undefined, expiresMs });
@@ -218,7 +207,6 @@ export class MemoryCluster extends FakeClient {
       const row = { space: Space.Pages, key: bytesFromBinary(name.slice(1)), value, version: 1 };
       sink.put(name.charCodeAt(0), { ...row, type: undefined, expiresMs: undefined });
     }
-    return { isOfOneMoment: true };
   }
 
   /** The values as text, by key. */

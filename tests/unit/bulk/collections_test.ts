@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { createHash } from "node:crypto";
-import { gunzipSync, gzipSync } from "node:zlib";
+import { gzipSync } from "node:zlib";
 import { MemoryCluster, tempDirectory } from "./bulk_world.ts";
 import { bytes, hasty } from "../commands/fake.ts";
 import { contentOf, drawKeys, readsOf, type TypedKey } from "./typed_keys.ts";
@@ -139,31 +139,29 @@ Deno.test("restore: a collection appears whole or not at all, whichever step fai
 Deno.test("restore and import: one element beyond the limit leaves out its whole collection", () =>
   withFile(async (file) => {
     const source = new MemoryCluster().store("a", "1");
-    source.redis(1, "RPUSH", "l", ...numbers(700), "x".repeat(2000), ...numbers(700));
+    for (const number of numbers(1400)) source.redis(1, "XADD", "s", "*", "field", number);
+    source.redis(1, "XGROUP", "CREATE", "s", "x".repeat(2000), "0");
     await source.kv(["backup", file]);
     const { out } = await source.kv(["export"]);
     for (const words of [["restore", file], ["import"]]) {
       const target = new MemoryCluster();
-      target.limitValues(1024);
+      target.limits.keyBytesMax = 1024;
       const refused = await target.kv(words, out);
       assertEquals([refused.code, target.keyspace.keys.size], [2, 0]);
-      assertStringIncludes(refused.err, "an element has 2000 bytes, over the limit of 1024");
+      assertStringIncludes(refused.err, "a name of 2000 bytes, over the limit of 1024");
       assertMatch((await target.kv([...words, "--skip"], out)).err, /\b1 (keys )?were skipped/);
       assertEquals([target.texts(), target.keyspace.keys.size], [{ a: "1" }, 0]);
     }
   }));
 
-Deno.test("backup: only strings of database 0 get format 1; a damaged collection is named, and the rest is saved", () =>
+Deno.test("backup: a damaged collection is named, and the rest is saved", () =>
   withFile(async (file) => {
     const source = new MemoryCluster().store("a", "1");
-    const format = () => JSON.parse(gunzipSync(Deno.readFileSync(file)).toString().split("\n")[0]!).kvBackup;
-    await source.kv(["backup", file]);
-    assertEquals(format(), 1);
     source.redis(4, "SADD", "torn", ...numbers(900));
     source.keyspace.pages.delete(source.keyspace.pages.keys().next().value!);
     source.redis(0, "SADD", "whole", ...numbers(900));
     const { code, err } = await source.kv(["backup", file]);
-    assertEquals([code, format()], [4, 2]);
+    assertEquals(code, 4);
     assertMatch(err, /^2 keys were saved.*\ntorn \(database 4\): the set is damaged\n/);
   }));
 

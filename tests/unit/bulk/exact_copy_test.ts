@@ -54,8 +54,7 @@ Deno.test("import: extra keys under the prefix and in the database are named, an
 
 Deno.test("import --replace: a bad source deletes nothing, and a skipped key stays", async () => {
   const cluster = usedCluster();
-  cluster.limitValues(4);
-  const large = A + lines({ key: "p:a", value: "too large" });
+  const large = A + lines({ key: "p:a", value: "too late", ttlMs: 1e19 });
   for (
     const input of ["", `${A}{"key`, large, A + lines({ key: "s", type: "set", members: ["m"], more: true })]
   ) {

@@ -29,7 +29,7 @@ Deno.test("a backup keeps the expiry times of fields, and a key that exists stay
   const target = new MemoryCluster();
   source.redis(2, `HSETEX taken PXAT ${FAR_MS} FIELDS 1 f v`);
   await source.kv(["backup", path]);
-  assertMatch(gunzipSync(await Deno.readFile(path)).toString(), /^{"kvBackup":3,/);
+  assertMatch(gunzipSync(await Deno.readFile(path)).toString(), /^{"kvBackup":4,/);
   target.redis(2, "SET taken x");
   assertEquals((await target.kv(["restore", path, "--into-existing"])).code, 0);
   assertEquals([timesIn(target), target.redis(2, "GET taken")], [TIMES, "x"]);

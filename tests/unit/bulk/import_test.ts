@@ -13,7 +13,6 @@ import { openNameless } from "../../../core/platform/disk.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { TTL_MS_MAX, VALUE_BYTES_MAX } from "../../../core/platform/limits.ts";
 import { systemClock, systemRandom } from "../../../core/platform/system.ts";
-import { ALL_FEATURES } from "../../../core/ring/features.ts";
 
 const line = (key: string, value = "x") => `${JSON.stringify({ key, value })}\n`;
 
@@ -58,7 +57,7 @@ Deno.test("import: a wrong line is named with its cause; earlier lines are put, 
     ['{"key":"b","value":42}', /"value" is not a string/],
     ['{"key":"b","value":"\\ud800"}', /lone surrogate/],
     ['{"key":"b","value":"","valueBase64":""}', /both/],
-    [line("b", "x".repeat(1025)), /1025 bytes, over the limit of 1024/],
+    [line("b".repeat(1025)), /1025 bytes, over the limit of 1024/],
     ...["ttl", "ttlms", "TTL_seconds", "expiresMs", "expire_at", "EX"].map((name): [string, RegExp] => [
       `{"key":"b","value":"","${name}":60}`,
       new RegExp(`the field "${name}"`),
@@ -76,7 +75,7 @@ Deno.test("import: a wrong line is named with its cause; earlier lines are put, 
   ];
   for (const [wrong, cause] of cases) {
     const cluster = new MemoryCluster();
-    cluster.limitValues(1024);
+    cluster.limits.keyBytesMax = 1024;
     const input = Buffer.concat([line("a"), wrong, "\n", line("c")].map((part) => Buffer.from(part)));
     const { code, err } = await cluster.kv(["import"], input);
     assertEquals([code, cluster.texts()], [2, { a: "x" }], err);
@@ -132,7 +131,6 @@ Deno.test("bulk put: large values never exceed what the client may have in fligh
   const value = new Uint8Array(VALUE_BYTES_MAX);
   const options = {
     ...cluster.limits,
-    features: ALL_FEATURES,
     clock: systemClock,
     random: systemRandom,
     timeoutMs: 1000,

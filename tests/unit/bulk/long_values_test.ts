@@ -1,12 +1,10 @@
 /** Strings and elements beyond one line, through backup, restore, export and import. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { gunzipSync } from "node:zlib";
 import { MemoryCluster, tempDirectory } from "./bulk_world.ts";
 import { contentOf, readsOf, type TypedKey } from "./typed_keys.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
-import { FEATURES } from "../../../core/ring/features.ts";
 
 /** Pieces end within its characters. */
 const TEXT = "\xe2\x82\xac".repeat(720_000);
@@ -44,10 +42,7 @@ Deno.test("long values come back from a backup, an export and an RDB file", asyn
     assertEquals([target.keyspace.keys.size, target.keyspace.audit()], [KEYS.length, []]);
   };
   await source.kv(["backup", file]);
-  assertMatch(gunzipSync(await Deno.readFile(file)).toString("utf8", 0, 20), /"kvBackup":3/);
   await copy(["restore", file]);
-  const older = Object.assign(new MemoryCluster(), { level: FEATURES.largeValues.level - 1 });
-  assertMatch((await older.kv(["restore", file])).err, /cannot store 7 of 7 keys.* upgrade all/);
   await copy(["import"], (await source.kv(["export"])).out);
   await Deno.writeFile(
     file,

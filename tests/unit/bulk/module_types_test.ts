@@ -1,4 +1,4 @@
-/** The modules' types where `tests/e2e/every_type_test.ts` cannot take them: quarantine, bad lines and older servers. */
+/** The modules' types where `tests/e2e/every_type_test.ts` cannot take them: quarantine and bad lines. */
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { MemoryCluster, tempDirectory } from "./bulk_world.ts";
@@ -9,7 +9,6 @@ import { seeded } from "../fixtures/random.ts";
 import { many, openOn, recordFor, written } from "../storage/world.ts";
 import { JSON_TYPE } from "../../../core/keyspace/modules/json.ts";
 import { keyOfName, RowType, Space } from "../../../core/keyspace/rows.ts";
-import { FEATURES } from "../../../core/ring/features.ts";
 
 const ITEMS = Array.from({ length: 900 }, (_, i) => `item number ${i}`);
 const FILLS = [["JSON.SET", "document", "$", JSON.stringify(ITEMS)], [
@@ -58,7 +57,7 @@ Deno.test("module types: salvage finds them whole, and they come back from quara
   }
 });
 
-Deno.test("module types: import refuses a line that is no such value, and older servers get none", async () => {
+Deno.test("module types: import refuses a line that is no such value", async () => {
   const source = new MemoryCluster();
   source.redis(0, "BF.ADD", "f", "a");
   const { out } = await source.kv(["export"]);
@@ -78,8 +77,6 @@ Deno.test("module types: import refuses a line that is no such value, and older 
     assertMatch(err, problem);
     assertEquals(code, 2);
   }
-  target.level = FEATURES.wideTags.level - 1;
-  assertMatch((await target.kv(["import"], out)).err, /older servers cannot store its type/);
   assertEquals(target.keyspace.keys.size, 0);
 });
 

@@ -7,7 +7,6 @@ import { hasty } from "../commands/fake.ts";
 import { Space } from "../../../core/keyspace/rows.ts";
 import type { User } from "../../../proto/gen/kv/v1/ring.ts";
 import { ITEM_WORDS_MAX } from "../../../core/keyspace/transit/parts.ts";
-import { FEATURES, LEVEL } from "../../../core/ring/features.ts";
 
 const HOUR_MS = 3_600_000;
 const BOSS: User = { name: "boss", tokenHash: "", admin: true, rules: [] };
@@ -203,26 +202,15 @@ Deno.test("restore: small keys share transactions, and each is still counted, ke
   assertStringIncludes(err, "hash 9 (database 2): not this key");
 });
 
-Deno.test("restore: keys that the cluster has no database or type for are named before any is written", async () => {
-  const cases = [
-    { db: 20, write: ["SET", "odd", "v"], level: LEVEL, way: /restart a server with --databases 21$/m },
-    {
-      db: 0,
-      write: ["JSON.SET", "odd", "$", "1"],
-      level: FEATURES.wideTags.level - 1,
-      way: /upgrade all its servers$/m,
-    },
-  ];
-  for (const { db, write, level, way } of cases) {
-    const source = new MemoryCluster().store("plain", "v");
-    source.redis(db, ...write);
-    await using backup = await backupOf(source);
-    const target = Object.assign(new MemoryCluster(), { level });
-    const { code, err } = await backup.restore(target);
-    assertEquals([code, target.texts()], [2, {}], err);
-    assertMatch(err, way);
-    assertMatch((await backup.restore(target, "--skip")).err, /odd.*\n1 keys were restored; 1 were skipped/);
-  }
+Deno.test("restore: keys that the cluster has no database for are named before any is written", async () => {
+  const source = new MemoryCluster().store("plain", "v");
+  source.redis(20, "SET", "odd", "v");
+  await using backup = await backupOf(source);
+  const target = new MemoryCluster();
+  const { code, err } = await backup.restore(target);
+  assertEquals([code, target.texts()], [2, {}], err);
+  assertMatch(err, /restart a server with --databases 21$/m);
+  assertMatch((await backup.restore(target, "--skip")).err, /odd.*\n1 keys were restored; 1 were skipped/);
 });
 
 Deno.test("restore: a stream's entry may have more fields than a line can list", async () => {

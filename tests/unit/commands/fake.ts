@@ -202,7 +202,7 @@ export class FakeClient implements Client {
     return Promise.reject(new Error("the fake has only database 0"));
   }
 
-  snapshot(_sink: SnapshotSink): Promise<{ isOfOneMoment: boolean }> {
+  snapshot(_sink: SnapshotSink): Promise<void> {
     return Promise.reject(new Error("the fake has no slots"));
   }
 

@@ -91,11 +91,11 @@ Deno.test("a moved user keeps its token and its prefixes", async () => {
   }
 });
 
-Deno.test("a target of release 0.7 gets a user by Redis' rules, and the move names what that loses", async () => {
+Deno.test("a move names a user that the target refuses", async () => {
   const { setup, target, changes, said } = moveTo("", /kv-user=/);
   await setup.align({ ...RING, users: [APP] }, target);
-  assertMatch(changes.join(), /^ACL SETUSER app reset on /);
-  assertMatch(said(), /app has its token only as a password[^]*app has its prefixes as key patterns/);
+  assertNotMatch(changes.join(), /ACL SETUSER/);
+  assertMatch(said(), /app is not copied: create it at the target/);
 });
 
 Deno.test("an import raises a maxmemory that was meant for one master to the sum of all", async () => {

@@ -7,12 +7,15 @@ import { ScratchFile } from "../../../core/bulk/scratch_file.ts";
 import { finished } from "../../../core/keyspace/steps.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
+import { Mirror } from "../../../core/client/snapshot/mirror.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import type { Machine } from "../../sim/machine.ts";
 import { KvError } from "../../../core/platform/errors.ts";
+import type { Incoming } from "../../../core/platform/ports.ts";
 import { rangeOf } from "../../../core/ring/keys.ts";
 import { databases, kv } from "../../../core/rpc/messages.ts";
-import { type WatchReply } from "../../../proto/gen/kv/v1/kv.ts";
+import { SlotNews, type WatchReply, type WatchRequest } from "../../../proto/gen/kv/v1/kv.ts";
+import { messageWith } from "../rpc/messages.ts";
 import { bytesOf, textOf } from "../fixtures/bytes.ts";
 import { seeded } from "../fixtures/random.ts";
 import { command, numberAt, store, world } from "../txn/world.ts";
@@ -81,7 +84,7 @@ async function assertWhole(
   sink = new MemorySink(),
 ) {
   const before = transfers.acknowledged;
-  assertEquals(await run(client.snapshot(sink)), { isOfOneMoment: true });
+  await run(client.snapshot(sink));
   assertBalanced(sink, before);
 }
 
@@ -298,6 +301,32 @@ Deno.test("on a cold page cache, a backup has threads fetch whole regions, and w
   await run(client.snapshot(sink));
   assertEquals(sink.rows.length, keys.length);
   assert(fetches > 0 && fetches < keys.length / 10, `${fetches} fetches`);
+});
+
+Deno.test("a mirror takes all events of a reply, and asks for the deadlines of fields as they are stored", async () => {
+  const { stage, client, run } = await cluster();
+  const present = await run(client.ring());
+  const ring = { ...present, slots: present.slots.slice(0, 1) };
+  const entry = (key: string) => ({ key: bytesOf(key), value: bytesOf("1"), version: 1, ttlMs: 0 });
+  const stream = (_address: string, _method: unknown, incoming: Incoming<WatchReply>) => ({
+    send: ({ places: [place], storedDeadlines }: WatchRequest) => {
+      assertEquals(storedDeadlines, true);
+      const newsOf = (from: string, key: string, until: string) =>
+        messageWith(SlotNews, {
+          place,
+          stretch: { from: bytesOf(from), until: bytesOf(until), entries: [entry(key)] },
+        });
+      incoming.message({ number: 1, news: [newsOf("\0", "a", "b"), newsOf("b", "b", "")] });
+    },
+    cancel: () => {},
+  });
+  const context = {
+    ...{ clock: stage.cluster.clients[0]!.clock, timeoutMs: 1000, signal: new AbortController().signal },
+    ...{ transport: { stream }, source: { current: ring, ask: () => {} } },
+  };
+  const sink = new MemorySink();
+  new Mirror(context as never, sink, ring).check();
+  assertEquals(sink.rows.map(({ key }) => textOf(key)), ["a", "b"]);
 });
 
 Deno.test("pages are not sent to a watch of some keys", async () => {
