@@ -94,6 +94,11 @@ export class UnreachableError extends KvError {
   }
 }
 
+/** Returns the machine-readable cause of a thrown error, or undefined if it has none. */
+export function reasonOf(error: unknown): ErrorReason | undefined {
+  return error instanceof KvError ? error.reason : undefined;
+}
+
 /** Whether a call that was meant for one process found no listener at its address, or another process. */
 export function isAbsence(error: unknown): boolean {
   if (error instanceof UnreachableError) return error.absence !== undefined;
@@ -119,11 +124,6 @@ export function messageOf(error: unknown): string {
   return path
     ? `Deno keeps kv out of /dev, /proc and /sys, and so of ${path}. Choose a path elsewhere`
     : error.message;
-}
-
-/** Returns the machine-readable cause of a thrown error, or undefined if it has none. */
-export function reasonOf(error: unknown): ErrorReason | undefined {
-  return error instanceof KvError ? error.reason : undefined;
 }
 
 /** How a message with the reason `out-of-memory` begins. */

@@ -238,11 +238,6 @@ export interface Incoming<M> {
   /** Called at a server when the client has ended its half, and all its messages have come. */
   ended?(): void;
   /**
-   * Called at a client when the stream falls back from a direct stream to gRPC. The server may then be of an older
-   * release.
-   */
-  fellBack?(): void;
-  /**
    * Called at a server, before any message, if the stream is held after a hang of the process. A receiver that queues
    * requests starts none while `mustWait` returns true. `nowMs` must have been read in this turn.
    */

@@ -15,7 +15,6 @@ import { known } from "../platform/assert.ts";
 import { checkServerName, type ClientCertificates, SERVER_NAME } from "../tls/certificates.ts";
 import { verifiedServer } from "../tls/verification.ts";
 import { type KvError, UnreachableError } from "../platform/errors.ts";
-import { inMicrotask } from "../platform/microtask.ts";
 import type { Address, Clock } from "../platform/ports.ts";
 import type { ServerProtocol } from "./protocols.ts";
 import { guarded } from "./credentials.ts";
@@ -107,11 +106,8 @@ export class Channel {
     });
   }
 
-  /**
-   * Opens a stream, a direct one if possible. It calls `fellBack` if the method has direct streams, but this one goes
-   * by gRPC.
-   */
-  stream(path: string, outer: ClientListener, fellBack: () => void): Wire {
+  /** Opens a stream, a direct one if possible. */
+  stream(path: string, outer: ClientListener): Wire {
     const closed = (error: KvError | undefined) => {
       this.#ended(wire);
       outer.closed(error);
@@ -119,10 +115,7 @@ export class Channel {
     const listener = { ...outer, closed };
     const { address, clock } = this;
     const { certificates, directStreams = true } = this.#options;
-    const open = () => {
-      if (DIRECT_PATHS.has(path)) inMicrotask(fellBack);
-      return this.#grpcStream(path, listener);
-    };
+    const open = () => this.#grpcStream(path, listener);
     const fallback = { open, probe: () => this.#probe() };
     const wire = DIRECT_PATHS.has(path) && directStreams
       ? new DirectOrGrpc(

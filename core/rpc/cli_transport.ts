@@ -80,10 +80,9 @@ export class CliTransport implements Transport {
       const grpc = await this.#loadGrpc();
       if (reason !== undefined) return closed(reason);
       const message = (reply: A) => replies.message(reply);
-      const fellBack = () => replies.fellBack?.();
       const same = (bytes: Uint8Array) => bytes;
       const encoded = { ...method, encodeRequest: same, decodeRequest: same };
-      requests.release(wire = grpc.stream(to, encoded, { message, drained, fellBack, closed }), drained);
+      requests.release(wire = grpc.stream(to, encoded, { message, drained, closed }), drained);
     };
     if (this.#grpcOnly.has(to)) byGrpc().catch(closed);
     else {

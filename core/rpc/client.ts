@@ -136,7 +136,7 @@ class ClientStream<Q, A> implements Outgoing<Q> {
         this.#cancelOpenTimer();
         replies.closed(this.#reason ?? error);
       },
-    }, () => this.#guard(() => replies.fellBack?.()));
+    });
     const checkOpen = () => {
       if (channel.mayBeQueued(method.path)) {
         this.#cancelOpenTimer = channel.clock.after(OPEN_TIMEOUT_MS, checkOpen);

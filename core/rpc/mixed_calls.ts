@@ -101,7 +101,6 @@ export class MixedCalls implements Calls {
     return calls.stream(to, method, {
       message: (reply) => replies.message(reply),
       drained: () => replies.drained?.(),
-      fellBack: () => replies.fellBack?.(),
       closed: (error) => {
         this.#failed(to, calls, error);
         replies.closed(error);

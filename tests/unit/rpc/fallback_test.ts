@@ -1,4 +1,4 @@
-/** Clients and commands fall back to gRPC when a peer accepts no direct stream, as a proxy does. */
+/** Clients and commands fall back to gRPC when a peer, such as a proxy, accepts no direct stream. */
 
 import { assertEquals } from "@std/assert";
 import { once } from "node:events";
@@ -56,7 +56,6 @@ function operate(client: Transport, address: Address): Promise<unknown[]> {
   return new Promise((resolve) => {
     const events: unknown[] = [];
     const stream = client.stream(address, kv.operate, {
-      fellBack: () => void events.push("fell back"),
       message: ({ replies }) => void events.push(replies[0]?.id),
       closed: (error) => resolve([...events, error?.message ?? "closed"]),
     });
@@ -70,18 +69,13 @@ for (const [kind, newClient] of [["client", newTransport], ["command", newCliTra
     Deno.test(`fallback: a ${kind} sends each request once, by gRPC, if the peer ${name}`, () =>
       withServer(async ({ address, client }) => {
         await using proxy = await startProxy(address, reject);
-        assertEquals(await operate(client, proxy.address), ["fell back", 1, 2, 3, "closed"]);
+        assertEquals(await operate(client, proxy.address), [1, 2, 3, "closed"]);
         assertEquals([...proxy.directBytes.values()], [5 + openBody(kv.operate.path).length]);
         const other = newClient();
         assertEquals((await other.call(proxy.address, kv.get, key("a"), 10_000)).found, true);
         other.close();
       }, newClient()));
   }
-
-  Deno.test(`fallback: a ${kind} does not fall back if the server accepts the direct stream`, () =>
-    withServer(async ({ address, client }) => {
-      assertEquals(await operate(client, address), [1, 2, 3, "closed"]);
-    }, newClient()));
 }
 
 Deno.test("fallback: connections to a server that sends its settings first outlive the handshake timeout", async () => {
