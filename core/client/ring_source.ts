@@ -17,6 +17,7 @@ import type { Address, Cancel, Outgoing } from "../platform/ports.ts";
 import { backoffMs } from "../platform/system.ts";
 import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import { RING_REQUEST, ringFromMessage } from "../ring/document.ts";
+import { OLDEST_LEVEL } from "../ring/features.ts";
 import { isBlank, membersOf, type Ring } from "../ring/ring.ts";
 import { routing } from "../rpc/messages.ts";
 import type { Ring as RingMessage } from "../../proto/gen/kv/v1/ring.ts";
@@ -223,13 +224,11 @@ export class RingSource {
   #offer(message: RingMessage, from: Address): void {
     // A keepalive has version 0.
     if (this.#closed || message.version === 0) return;
-    // Such a server would ignore a TTL silently, and has no add, list or watch.
-    if (message.copies === 0) {
-      const advice = "upgrade the servers first, or use the client of their version";
-      throw new KvError(
-        "refused",
-        `${from} runs an older version of kv than this client supports: ${advice}`,
-      );
+    if (message.level < OLDEST_LEVEL) {
+      const problem = `${from} belongs to a cluster that is too old for this client`;
+      const levels = `its ring has level ${message.level}, and the client needs ${OLDEST_LEVEL}`;
+      const way = "Stop all servers, and start the new ones on the same data";
+      throw new KvError("refused", `${problem}: ${levels}. ${way}`);
     }
     const before = this.#current;
     // A blank ring gives way to one that a master has accepted, not to that of a listed process.

@@ -1,6 +1,7 @@
 import { assert, assertEquals, assertNotEquals, assertRejects, assertThrows, fail } from "@std/assert";
 import { bindRouting, RingKeeper } from "../../../core/cluster/rings.ts";
 import { KvError } from "../../../core/platform/errors.ts";
+import { OLDEST_LEVEL } from "../../../core/ring/features.ts";
 import { OperationKind, Outcome } from "../../../proto/gen/kv/v1/kv.ts";
 import { SimClock } from "../../sim/world/clock.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
@@ -585,4 +586,13 @@ Deno.test("masters that answer pings but have no ring yet are asked at a moderat
 
 Deno.test("a client needs an address", () => {
   assertThrows(() => new World().client([]), KvError, "no address was given");
+});
+
+Deno.test("a client refuses a ring below the oldest level, and names the way out", async () => {
+  const { world, masters: [master], ring } = await cluster();
+  master.offer({ ...ring, level: OLDEST_LEVEL - 1 }, "quietly");
+  const client = world.client([master.node.address]);
+  await assertRejects(() => world.run(client.get(KEY_A)), KvError, "start the new ones on the same data");
+  master.offer({ ...ring, level: OLDEST_LEVEL });
+  assertEquals(await world.run(client.get(KEY_A)), undefined);
 });

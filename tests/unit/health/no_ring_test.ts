@@ -5,6 +5,7 @@ import { createClient } from "../../../core/client/client.ts";
 import { healthOf } from "../../../core/health/health.ts";
 import { UnreachableError } from "../../../core/platform/errors.ts";
 import type { Transport } from "../../../core/platform/ports.ts";
+import { OLDEST_LEVEL } from "../../../core/ring/features.ts";
 import { routing } from "../../../core/rpc/messages.ts";
 import { Fleet } from "../../sim/peers/fleet.ts";
 import { nodeAddress } from "../../sim/peers/server.ts";
@@ -44,8 +45,8 @@ Deno.test("no ring: a server that has missed the first call is asked again", asy
 });
 
 Deno.test("no ring: servers whose ring is too old to read are to be upgraded", async () => {
-  const { problems } = await verdictWith(async (ring) => ({ ...await ring, copies: 0 }));
+  const { problems } = await verdictWith(async (ring) => ({ ...await ring, level: OLDEST_LEVEL - 1 }));
   const { what, todo } = problems[0]!;
-  assertStringIncludes(what, "runs an older version");
-  assertStringIncludes(todo, "upgrade the servers");
+  assertStringIncludes(what, "Stop all servers, and start the new ones on the same data");
+  assertStringIncludes(todo, "use the kv command of their version");
 });
