@@ -94,8 +94,8 @@ const CLOCKS = [
   ], [
     "fields are converted when they are sent",
     "client/snapshot/mirror.ts",
-    '!supports(ring, "storedDeadlines")',
-    "true",
+    "storedDeadlines: true",
+    "storedDeadlines: false",
     "fields expire early",
   ]]),
 ];

@@ -7,16 +7,9 @@ const TTLS = mutantsOf("core/client/snapshot", {
   filter: "stalled reader",
 }, [
   [
-    "a snapshot's TTLs count from when they are read",
-    "mirror.ts",
-    'supports(ring, "storedTimes")',
-    "false",
-    "a stall lengthens them",
-  ],
-  [
     "a snapshot ignores the clock of a slot",
     "cut.ts",
-    " + (reply.offsetsMs[i] ?? 0)",
+    " + reply.offsetsMs[i]!",
     "",
     "a step of the clock moves all expiry times",
   ],

@@ -27,7 +27,7 @@ const BY_SEEDS = mutantsOf("core", { profile: "features" }, [
   [
     "features: a backup loses the changes before its cut",
     "client/snapshot/mirror.ts",
-    "this.#apply(slot, news, atMs, lsn);",
+    "this.#apply(slot, news, lsn);",
     "",
     "it has a part of a transfer",
   ],

@@ -126,7 +126,7 @@ const COSTS = [
 
 const LEFT_OUT = mutantsOf("commands", {
   test: "tests/unit/bulk/restore_test.ts",
-  filter: "no database or type",
+  filter: "no database for",
 }, [[
   "a restore does not check the number of databases",
   "restore/keys.ts",
