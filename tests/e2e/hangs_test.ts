@@ -76,7 +76,7 @@ Deno.test("commands that arrive while a process is stopped", async (t) => {
     assertEquals(await ask(direct, "LLEN long"), ":0");
   });
 
-  await t.step("a lone server runs them all, as Redis does", async () => {
+  await t.step("a standalone server runs them all, as Redis does", async () => {
     await whileStopped(server.process, () => sendAndLeave(direct, "INCR n\r\n".repeat(3000)));
     await server.replies("GET n", /^\$4 3000$/);
   });

@@ -128,7 +128,7 @@ async function loseAllMachines(production: Production, stack: AsyncDisposableSta
   await production.kv("archive", "verify", minio.url("second"));
 }
 
-/** A lone server has a single slot, whatever the archive's layout. */
+/** A standalone server has a single slot, whatever the archive's layout. */
 async function auditMomentUnderLoad(
   { peers, minio, bank, url }: Production,
   transfers: number,

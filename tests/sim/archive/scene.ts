@@ -37,7 +37,7 @@ export interface SceneOptions {
   /** By default a single slot. */
   readonly config?: Partial<Plan["config"]>;
   readonly nodes?: number;
-  /** The only node rests as that of a lone server does. */
+  /** The only node rests as that of a standalone server does. */
   readonly isAlone?: boolean;
   readonly limits?: Partial<ArchiverLimits>;
   readonly keepMs?: number;
