@@ -254,7 +254,7 @@ export class Upstream {
     this.#stream.probe();
   }
 
-  #receive({ events, part, isLastPart, eventBytes, clockMs }: RedisEvents): void {
+  #receive({ events, part, isLastPart, eventBytes = 0, clockMs }: RedisEvents): void {
     if (clockMs !== undefined) this.deadlines.heard(clockMs, this.ports.clock.recentMs());
     for (const event of events) this.#dispatch(event);
     if (part.length > 0) this.#append(part, eventBytes);
@@ -269,15 +269,11 @@ export class Upstream {
    * Appends one part of a long response from the node to the buffer that collects it. Parts are copied as they come,
    * since joining them at the end would block the event loop.
    */
-  #append(part: Uint8Array, eventBytes: number | undefined): void {
-    const before = this.#event;
+  #append(part: Uint8Array, eventBytes: number): void {
     const at = this.#eventBytes;
-    this.#eventBytes += part.length;
-    if (this.#eventBytes > before.length) {
-      this.#event = new Uint8Array(eventBytes ?? 2 * this.#eventBytes);
-      this.#event.set(before);
-    }
+    if (at === 0) this.#event = new Uint8Array(eventBytes);
     this.#event.set(part, at);
+    this.#eventBytes += part.length;
     if (at > SLOW_EVENT_BYTES) { for (const { progress } of this.#pending.values()) progress?.(); }
   }
 

@@ -180,18 +180,16 @@ export class CheckedAccounts implements Accounts {
       this.#logins.delete(hash);
       this.#revoked.emit(account);
       account.revoke();
-    } else if ((identity.ringVersion ?? Infinity) >= login.ringVersion) {
-      login.ringVersion = identity.ringVersion ?? login.ringVersion;
+    } else if (identity.ringVersion >= login.ringVersion) {
+      login.ringVersion = identity.ringVersion;
       if (account.adopt(identity.user)) this.#changed.emit();
     }
   }
 
   async #identify(transport: Transport, servers?: readonly Address[]) {
     const identity = await this.#ask(transport, routing.identify, { knowsAcl: true }, servers);
-    // With the identity of a server, the client would get all rights.
-    if (identity === undefined || identity.user === "") return undefined;
-    const { user: name, admin, rights = { name, admin, tokenHash: "", rules: [] }, ringVersion } = identity;
-    return { user: rights, ringVersion };
+    // A server's identity has no `rights`. With it, the client would get all rights.
+    return identity?.rights && { user: identity.rights, ringVersion: identity.ringVersion ?? 0 };
   }
 
   /** Calls the servers in turn until one replies. Resolves with undefined if no user has the transport's token. */
