@@ -284,10 +284,7 @@ export interface ArchiveReply {
 }
 
 export interface FlushMark {
-  /**
-   * A request without it takes a cut, and the reply has its ID. A request with it names that cut. A reply without it
-   * says that this has failed.
-   */
+  /** In a reply: the ID of the cut that was taken. Absent: there was none in time. */
   id?:
     | number
     | undefined;
