@@ -168,6 +168,6 @@ for (const hasTls of [false, true]) {
     await t.step("a change reaches the open connections of another front end", () => changes(cluster));
     await t.step("the right to a command is enough to run it", () => singleRights(cluster));
     await t.step("kv user, ACL and backups have the same users", () => oneModel(cluster));
-    if (hasTls) await t.step("kv's own port obeys the rules", () => ownPort(cluster));
+    if (hasTls) await t.step("the gRPC port obeys the rules", () => ownPort(cluster));
   });
 }
