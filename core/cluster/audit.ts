@@ -1,4 +1,4 @@
-/** Logs the calls at the gRPC port that flush data, or change users, settings or members. */
+/** Logs the calls at the gRPC port that change users, settings or members. */
 
 import type { RingKeeper } from "./rings.ts";
 import { logChange, shownRule } from "../platform/audit.ts";
@@ -6,7 +6,7 @@ import { binaryFromText, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Log, Method, Services, UnaryHandler } from "../platform/ports.ts";
 import { membersOf, type NodeRef, type Ring } from "../ring/ring.ts";
-import { admin, databases } from "../rpc/messages.ts";
+import { admin } from "../rpc/messages.ts";
 import type { ChangeUserRequest } from "../../proto/gen/kv/v1/admin.ts";
 import { KeyAccess } from "../../proto/gen/kv/v1/ring.ts";
 
@@ -40,12 +40,6 @@ const DESCRIPTIONS: ReadonlyMap<string, Describe<never>> = new Map([
   row(
     admin.setFollowing,
     ({ following }) => ["SetFollowing", binaryFromText(following?.source ?? "nothing")],
-  ),
-  // A flush scans each slot from its start, so the owner of the first slot logs it.
-  row(
-    databases.scan,
-    ({ flush, slots, position, db }) =>
-      flush && slots[0] === 0 && position === 0 ? ["FLUSHDB", `${db}`] : undefined,
   ),
 ]);
 

@@ -34,7 +34,6 @@ export async function largeKeys(account: Account, query: Query): Promise<LargeKe
       db,
       count,
       minBytes,
-      flush: false,
     });
     candidates.push(...page.keys);
     slot = slot + page.slotsDone;

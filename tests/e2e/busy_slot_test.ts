@@ -68,21 +68,24 @@ Deno.test("a single slot under steady writes", needs("zookeeper"), async (t) => 
     });
   await workload.fill(8000, 1000);
 
-  await t.step("a lone node names a corrupt value, serves the rest, and is salvaged", async () => {
-    await putSpoiled("lost");
-    const codes: number[] = [];
-    await settles("status reports it", async () => {
-      // The node finds the damage at a read, and this one may time out before it gets there.
-      codes.push((await kv("get", "lost", "--timeout-ms", "1000")).code);
-      assertStringIncludes((await kv("status")).out, "1 value is corrupt");
-    });
-    assert(!codes.includes(0), `${codes}`);
-    assertStringIncludes(owner.process.err, 'key "lost"');
-    await client.put("other", "value");
-    const { code, out, err } = await kv("admin", "salvage", "0", "--yes");
-    assertEquals(code, 0, out + err);
-    assertEquals(await client.get("lost"), undefined);
-  });
+  await t.step(
+    "a node without followers names a corrupt value, serves the rest, and is salvaged",
+    async () => {
+      await putSpoiled("lost");
+      const codes: number[] = [];
+      await settles("status reports it", async () => {
+        // The node finds the damage at a read, and this one may time out before it gets there.
+        codes.push((await kv("get", "lost", "--timeout-ms", "1000")).code);
+        assertStringIncludes((await kv("status")).out, "1 value is corrupt");
+      });
+      assert(!codes.includes(0), `${codes}`);
+      assertStringIncludes(owner.process.err, 'key "lost"');
+      await client.put("other", "value");
+      const { code, out, err } = await kv("admin", "salvage", "0", "--yes");
+      assertEquals(code, 0, out + err);
+      assertEquals(await client.get("lost"), undefined);
+    },
+  );
 
   const standby = await cluster.addStandby();
   await t.step("a standby joins after one snapshot", async () => {

@@ -69,7 +69,7 @@ async function hasSample(
     let slots = allSlots;
     let position = 0;
     for (let count = SAMPLE_KEYS; count > 0 && slots.length > 0;) {
-      const page = await client.databases.scan({ slots, position, db, count, flush: false }, options);
+      const page = await client.databases.scan({ slots, position, db, count }, options);
       if ((await Promise.all(page.keys.map((key) => isLost(db, key)))).includes(true)) return false;
       slots = slots.slice(page.slotsDone);
       position = page.position;

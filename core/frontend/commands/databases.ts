@@ -54,7 +54,7 @@ async function nextPage(
   filter: Filter,
   count: number,
 ): Promise<ScanReply> {
-  const request = { ...filter, flush: false, slots: [...cursor.slots], position: cursor.position, count };
+  const request = { ...filter, slots: [...cursor.slots], position: cursor.position, count };
   const page = await context.account.client.databases.scan(request, { timeoutMs: timeoutOf(context) });
   cursor.slots = cursor.slots.slice(page.slotsDone);
   cursor.position = page.position;

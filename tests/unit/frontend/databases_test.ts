@@ -186,8 +186,8 @@ Deno.test("a node's scan hides expired keys and those that the user may not read
     () => undefined,
   );
   const call = { timeLeftMs: () => Infinity };
-  const scan = (caller: Caller, flush = false, slots = [1, 2]) =>
-    node.scan({ slots, position: 0, db: 0, count: 10, flush }, caller, call);
+  const scan = (caller: Caller, slots = [1, 2]) =>
+    node.scan({ slots, position: 0, db: 0, count: 10 }, caller, call);
   const sizes = (caller: Caller, flush = false) =>
     node.sizes({ slots: [1], estimate: false, flush }, caller, call);
   const userWith = (access: KeyAccess) => {
@@ -199,15 +199,13 @@ Deno.test("a node's scan hides expired keys and those that the user may not read
   const page = await scan(blind);
   assertEquals([texts(page.keys), page.slotsDone], [["team/a"], 1]);
   const noFlush = new UserRights(withRules("u", ["~*", "+@all", "-@dangerous"]), true);
-  for (const call of [scan, sizes]) {
-    await assertRejects(() => call(noFlush, true), KvError, "to run the 'flush");
-  }
-  assertEquals(texts((await scan(MEMBER, true)).keys), ["secret/b", "team/a", "team/expired"]);
+  await assertRejects(() => sizes(noFlush, true), KvError, "to run the 'flush");
+  assertEquals(texts((await scan(MEMBER)).keys), ["secret/b", "team/a"]);
   assertEquals((await sizes(reader)).keys[0], 3);
-  for (const refused of [() => sizes(blind), () => sizes(reader, true), () => scan(reader, true)]) {
+  for (const refused of [() => sizes(blind), () => sizes(reader, true)]) {
     assertEquals((await assertRejects(refused, KvError)).code, "forbidden");
   }
-  assertEquals((await assertRejects(() => scan(MEMBER, false, [2, 1]), KvError)).code, "wrong-owner");
+  assertEquals((await assertRejects(() => scan(MEMBER, [2, 1]), KvError)).code, "wrong-owner");
 });
 
 Deno.test("a slot with a corrupt replica is an outage to whole-database commands too", () => {

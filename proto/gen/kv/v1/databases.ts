@@ -130,11 +130,6 @@ export interface ScanRequest {
   type?:
     | string
     | undefined;
-  /**
-   * The caller, a front end of release 0.5 or earlier, is about to delete all keys.
-   * It needs the right to, and also gets the expired ones.
-   */
-  flush: boolean;
   /** Leave out keys that certainly take fewer bytes, with their names. */
   minBytes?: number | undefined;
 }
@@ -1077,16 +1072,7 @@ export const KillScriptsReply = {
 };
 
 function createBaseScanRequest(): ScanRequest {
-  return {
-    slots: [],
-    position: 0,
-    db: 0,
-    count: 0,
-    pattern: undefined,
-    type: undefined,
-    flush: false,
-    minBytes: undefined,
-  };
+  return { slots: [], position: 0, db: 0, count: 0, pattern: undefined, type: undefined, minBytes: undefined };
 }
 
 export const ScanRequest = {
@@ -1110,9 +1096,6 @@ export const ScanRequest = {
     }
     if (message.type !== undefined) {
       writer.uint32(50).string(message.type);
-    }
-    if (message.flush !== false) {
-      writer.uint32(56).bool(message.flush);
     }
     if (message.minBytes !== undefined) {
       writer.uint32(64).uint64(message.minBytes);
@@ -1181,13 +1164,6 @@ export const ScanRequest = {
           }
 
           message.type = reader.string();
-          continue;
-        case 7:
-          if (tag !== 56) {
-            break;
-          }
-
-          message.flush = reader.bool();
           continue;
         case 8:
           if (tag !== 64) {
