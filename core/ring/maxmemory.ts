@@ -65,8 +65,8 @@ export const MAXMEMORY_SUSPENDED = "kv-maxmemory-suspended";
 /** How long `maxmemory` stays suspended after each renewal. That outlasts a failover of the master. */
 export const SUSPENSION_MS = 20_000;
 
-/** Returns the ring with the suspension of its limit renewed or ended, or a message if that is refused. */
-export function withSuspension(ring: Ring, isSuspended: boolean, nowMs: number): Ring | string {
+/** Returns the ring with the suspension of its limit renewed or ended. */
+export function withSuspension(ring: Ring, isSuspended: boolean, nowMs: number): Ring {
   if (!isSuspended || !ring.maxmemory?.bytes) {
     return ring.maxmemorySuspendedAtMs === undefined ? ring : { ...ring, maxmemorySuspendedAtMs: undefined };
   }

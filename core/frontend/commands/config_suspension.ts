@@ -11,7 +11,6 @@ export async function suspendMaxmemory(session: ClientSession, word: string): Pr
   const isSuspended = word.toLowerCase() === "yes";
   const ring = await session.account.client.admin.latestRing();
   const after = withSuspension(ring, isSuspended, session.world.clock.wallMs());
-  if (typeof after === "string") throw new CommandError(`ERR ${after}`);
   if (after !== ring) await changeMaxmemory(session, { isSuspended });
   return OK;
 }
