@@ -32,11 +32,6 @@ export function certificateNameFault(name: string): string | undefined {
     "use 1 to 63 lowercase letters, digits and dashes, with no dash at either end";
 }
 
-/** Whether a version of kv without ACL rules would misread the user. */
-export function needsAcl({ name, acl }: User): boolean {
-  return acl !== undefined || !DNS_LABEL.test(name);
-}
-
 /** Builds a request that applies the edits of users atomically. */
 export function editing(edits: readonly (Pick<UserEdit, "name"> & Partial<UserEdit>)[]): ChangeUserRequest {
   const whole = edits.map((edit) => ({ rules: [], remove: false, initial: undefined, ...edit }));
