@@ -15,7 +15,7 @@ export async function commandsPage(): Promise<string> {
     GENERATED,
     paragraph(
       "This page has what `kv COMMAND --help-all` prints, for every command. " +
-        "There, a _lone_ server is a standalone one, and a _moment_ of an archive is a restore point. " +
+        "There, a _moment_ of an archive is a restore point. " +
         `See also ${link("the syntax of input and output", "commands/manual/cli.md")}, ` +
         `${link("environment variables", "commands/manual/reference/environment.md")}, ` +
         `and ${link("exit codes", "commands/manual/reference/exit-codes.md")}.`,

@@ -273,7 +273,7 @@ export interface Ring {
   standbys: RingStandby[];
   /** The replication factor: replicas of each slot, the owner's included. */
   copies: number;
-  /** `copies` less the owner, for clients that were written before `copies`. Servers send it, and do not store it. */
+  /** `copies` less the owner. Servers send it, and do not store it. */
   replicas?:
     | number
     | undefined;
