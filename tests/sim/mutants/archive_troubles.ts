@@ -92,10 +92,10 @@ const CLOCKS = [
     "nextBreak === undefined ? leadsMs",
     "keys expire early",
   ], [
-    "fields are converted when they are sent",
+    "the deadlines of fields pass for Unix times",
     "client/snapshot/mirror.ts",
-    "storedDeadlines: true",
-    "storedDeadlines: false",
+    "{ ...row, hasStoredDeadlines: true }",
+    "row",
     "fields expire early",
   ]]),
 ];
