@@ -104,8 +104,8 @@ function storeAt(dir: string): string {
 }
 
 /**
- * Turns a stopped machine's directory into that of a standalone server. `dir` is the --dir of `kv server`, on the survivor's
- * volume or a snapshot of it.
+ * Turns a stopped machine's directory into that of a standalone server. `dir` is the --dir of `kv server`, on the
+ * survivor's volume or a snapshot of it.
  */
 async function recoverStopped(context: Context, dir: string): Promise<number> {
   const directory = storeAt(dir);

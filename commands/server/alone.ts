@@ -21,8 +21,8 @@ import { shellWord } from "../../core/platform/shell_word.ts";
 import { isFree } from "../../core/rpc/port_trial.ts";
 
 /**
- * A standalone server's node listens at a predictable port if its Redis port is among this many from 6379 on. Otherwise the
- * node takes any free port.
+ * A standalone server's node listens at a predictable port if its Redis port is among this many from 6379 on. Otherwise
+ * the node takes any free port.
  */
 const USUAL_PORTS = 100;
 

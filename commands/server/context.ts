@@ -114,8 +114,8 @@ function overriddenBySettings(
 }
 
 /**
- * Creates the server's credentials. A standalone server keeps its secret through restarts, unless it has shared that secret
- * with other machines.
+ * Creates the server's credentials. A standalone server keeps its secret through restarts, unless it has shared that
+ * secret with other machines.
  */
 function credentialsOf(
   { config, typed }: Context,

@@ -183,8 +183,8 @@ export class LocalState {
   }
 
   /**
-   * Returns the newest ring of this machine's cluster. A node saves its ring up to a second late, so a standalone server's
-   * coordinator may have a newer one.
+   * Returns the newest ring of this machine's cluster. A node saves its ring up to a second late, so a standalone
+   * server's coordinator may have a newer one.
    */
   #ring(): Ring | undefined {
     const rings = [this.node.lastRing, this.options.standaloneRing].filter((ring) => ring !== undefined);

@@ -12,11 +12,13 @@ import { Generation } from "../../proto/gen/kv/v1/peers.ts";
  */
 const MARKER_NAME = "member";
 const MEMBER_NAME = "member.json";
-/** The file that says who has made the directory a standalone server's, by `kv admin recover --alone` or `keep-only`. */
+/**
+ * The file that says who has made the directory a standalone server's, by `kv admin recover --alone` or `keep-only`.
+ */
 const ALONE_NAME = "alone";
 /**
- * The file of a standalone server that was a member. It keeps the server at its address, so that the machines that it has
- * left find it.
+ * The file of a standalone server that was a member. It keeps the server at its address, so that the machines that it
+ * has left find it.
  */
 const FORMER_NAME = "former-member.json";
 /** The empty file that marks a machine as drained, and gone for good. */

@@ -36,7 +36,7 @@ export function whyNoRecovery(survey: Survey): string | undefined {
   }
   const unknown = survey.absent.find(({ cause }) => cause === "denied");
   if (unknown !== undefined) {
-    const way = "Give all machines the same password or CA";
+    const way = "Give all machines the same password, CA and version of kv";
     return `${unknown.address} is running, and may serve the cluster: ${unknown.detail}. ${way}, or stop it`;
   }
   const holders = machines.filter(hasData);

@@ -7,7 +7,9 @@ import { canMix, clusterOf, ensembleOf, hasMoved, isLater } from "./greetings.ts
 import type { Address } from "../platform/ports.ts";
 import type { Generation, Greeting, Participant } from "../../proto/gen/kv/v1/peers.ts";
 
-/** Whether the machine is empty, a standalone server, or has moved. Only its --peers then say which cluster it wants. */
+/**
+ * Whether the machine is empty, a standalone server, or has moved. Only its --peers then say which cluster it wants.
+ */
 export function isNewcomer(machine: Greeting): boolean {
   return !machine.isMember || hasMoved(machine);
 }

@@ -1,4 +1,7 @@
-/** A standalone server that was a member goes on answering greetings, so that the machines that it has left do not serve. */
+/**
+ * A standalone server that was a member goes on answering greetings, so that the machines that it has left do not
+ * serve.
+ */
 
 import type { LocalNode } from "./local_state.ts";
 import type { FormerMember } from "./member_files.ts";
@@ -10,7 +13,8 @@ import { greetedLayoutOf } from "./layouts.ts";
 const BLANK = Greeting.decode(new Uint8Array());
 
 /**
- * Makes a standalone server that was a member answer greetings. It greets nobody itself, because its directory may be a copy.
+ * Makes a standalone server that was a member answer greetings. It greets nobody itself, because its directory may be a
+ * copy.
  */
 export function answerGreetings(
   services: Services,

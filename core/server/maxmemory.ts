@@ -35,9 +35,9 @@ export interface DirectiveParts extends Pick<World, "clock" | "disk" | "log"> {
 }
 
 /**
- * Applies a machine's `maxmemory` directives to the cluster. A standalone server does so at each start, as Redis does. One of
- * several follows `directives.ts`, and acts only once it is the primary. So the restart of a follower changes nothing,
- * and a rolling restart does.
+ * Applies a machine's `maxmemory` directives to the cluster. A standalone server does so at each start, as Redis does.
+ * One of several follows `directives.ts`, and acts only once it is the primary. So the restart of a follower changes
+ * nothing, and a rolling restart does.
  */
 export class MaxmemoryDirectives {
   #isStopped = false;

@@ -197,7 +197,10 @@ export class Server<W extends World> {
     return node;
   }
 
-  /** Replaces the machines' secret, or the operator's password of a standalone server, at the end of a transition to TLS. */
+  /**
+   * Replaces the machines' secret, or the operator's password of a standalone server, at the end of a transition to
+   * TLS.
+   */
   async #renewSecret({ clock, random }: World, { rotateSecret }: Coordination, endId: string): Promise<void> {
     const untilMs = clock.monotonicMs() + RENEWAL_MS;
     const call = { timeLeftMs: () => Math.max(0, untilMs - clock.monotonicMs()) };

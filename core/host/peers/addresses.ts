@@ -37,8 +37,8 @@ export function addressBeside(redisAddress: Address, kind: "node" | "master"): A
 }
 
 /**
- * Assigns a ZooKeeper ID to each machine of `--peers`, as a stored ensemble of 0.4 has them. An ID depends neither on the order of the
- * list nor, unless IDs collide, on the other machines.
+ * Assigns a ZooKeeper ID to each machine of `--peers`, as a stored ensemble of 0.4 has them.
+ * An ID depends neither on the order of the list nor, unless IDs collide, on the other machines.
  */
 export function listedVotersOf(all: readonly Address[]): Voter[] {
   const voters: Voter[] = [];

@@ -1,4 +1,7 @@
-/** Keeps the gRPC ports where they were when a machine becomes a standalone server, for `kv redis` and the other machines. */
+/**
+ * Keeps the gRPC ports where they were when a machine becomes a standalone server, for `kv redis` and the other
+ * machines.
+ */
 
 import { connect, createServer, type Socket } from "node:net";
 import { portBeside } from "../../platform/server_ports.ts";
@@ -50,8 +53,8 @@ function collides(address: Address, other: Address): boolean {
 }
 
 /**
- * Forwards connections from a loopback address to the node, since the tools on a standalone server's machine expect it there.
- * It does nothing if the node will listen there itself. Call it before the node listens.
+ * Forwards connections from a loopback address to the node, since the tools on a standalone server's machine expect it
+ * there. It does nothing if the node will listen there itself. Call it before the node listens.
  */
 export function forward(from: Address, { address: to }: Listening): Cancel {
   if (splitAddress(from).port === 0 || collides(to, from)) return () => {};

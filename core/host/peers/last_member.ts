@@ -1,4 +1,7 @@
-/** Turns the directory of one machine of several into that of a standalone server, after `kv admin keep-only` or `recover --alone`. */
+/**
+ * Turns the directory of one machine of several into that of a standalone server, after `kv admin keep-only` or
+ * `recover --alone`.
+ */
 
 import { rmSync } from "node:fs";
 import type { Plan } from "../server/plan.ts";

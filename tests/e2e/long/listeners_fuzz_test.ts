@@ -12,7 +12,7 @@ for (const { name, options, start } of TARGETS) {
     await using stack = new AsyncDisposableStack();
     const target = await start(stack);
     await fuzz(50, async (random) => {
-      // kv's own ports have the most code behind them.
+      // the gRPC ports have the most code behind them.
       const own = target.ports.filter(({ protocols }) => protocols.includes("grpc"));
       const port = random.pick(random.chance(0.4) ? own : target.ports);
       const visits = Array.from(

@@ -52,7 +52,7 @@ export function assertRunning({ processes }: Pick<Target, "processes">): void {
   }
 }
 
-/** Waits until each of kv's own ports accepts a connection. */
+/** Waits until each of the gRPC ports accepts a connection. */
 async function allListen(ports: readonly Port[]): Promise<void> {
   for (const { name, address } of ports.filter(({ protocols }) => protocols.length > 0)) {
     await eventually(`the port ${name} is open`, async () => {

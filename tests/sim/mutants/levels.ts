@@ -2,10 +2,8 @@
 
 import { type Mutant, mutantsOf } from "./mutant.ts";
 
-const SEEDS = "tests/unit/tests/upgrade_seeds_test.ts";
-
 export const LEVEL_MUTANTS: readonly Mutant[] = [
-  ...mutantsOf("core", { test: SEEDS, filter: "without terms" }, [
+  ...mutantsOf("core", { test: "tests/unit/master/members_test.ts", filter: "rises when all members" }, [
     [
       "levels: the newest member raises the level",
       "master/members.ts",

@@ -120,7 +120,7 @@ Deno.test("status: a command with TLS is told how to reach the servers that lack
   assertMatch(notes.join(), /Restart s:1 with --tls/);
 });
 
-Deno.test("status: settings that must match and differ get a warning, and an older server gets none", () => {
+Deno.test("status: settings that must match and differ get a warning, and a server that reports none gets none", () => {
   const told = new Told();
   const values: Record<string, string> = { a: "stay", b: "stay" };
   const warnings = () => {

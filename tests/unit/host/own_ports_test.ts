@@ -24,7 +24,7 @@ async function planWith(line: string): Promise<Plan> {
   } as unknown as Plan;
 }
 
-/** The credentials of a lone server whose own port is at this address. */
+/** The credentials of a standalone server whose gRPC port is at this address. */
 async function credentialsAt(address: string, line: string): Promise<Credentials> {
   const plan = await planWith(line);
   new OwnPorts(plan, { node: { address } } as Machine, false);
