@@ -349,7 +349,6 @@ export class DataNode {
       config,
       self,
       role,
-      master,
       rings: this.#rings,
       address: this.address,
       read: (ring) => this.#slots.ownership.cleanStop.compare(ring),

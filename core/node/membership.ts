@@ -40,7 +40,6 @@ interface MembershipOptions extends ServerOptions {
   /** The role that the node asks for while the ring gives it no label. */
   readonly role: NodeRole;
   readonly rings: RingKeeper;
-  readonly master: MasterCalls;
   /** Called with each ring that the coordinator has, before the node registers. */
   readonly read?: (ring: Ring) => void;
   /** Called, perhaps repeatedly, once the coordinator's ring says that the node was drained, and is not needed. */
@@ -112,9 +111,9 @@ export class Membership implements SessionUser {
     if (stored !== undefined) this.#noteCluster(stored);
     const { rings: { ring }, self } = this.options;
     const isOut = ring !== undefined && hasLeft(ring, self.id);
-    if (isOut) await this.#removeAll(session);
-    else await this.#register(session);
-    if (isOut) this.options.left?.();
+    if (!isOut) return await this.#register(session);
+    await this.#removeAll(session);
+    this.options.left?.();
   }
 
   /**

@@ -7,7 +7,7 @@ import { reconcile, toAsk } from "../../../core/master/leader.ts";
 import type { GracefulStop } from "../../../core/platform/graceful_stop.ts";
 import { Master } from "../../../core/master/master.ts";
 import type { Inspection, Inspections, Loss, View } from "../../../core/master/view.ts";
-import { MasterCalls, Membership } from "../../../core/node/membership.ts";
+import { Membership } from "../../../core/node/membership.ts";
 import { type Config, defaultConfig } from "../../../core/platform/config.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import type { Address, World as PlatformWorld } from "../../../core/platform/ports.ts";
@@ -89,9 +89,8 @@ export class FakeNode implements Program {
       services.unary(routing.getRing, () => ringToMessage(this.rings.ring!));
     });
     const { world, coordinator, address, role, rings, ref: self, zone } = this;
-    const master = new MasterCalls(world, rings, self, () => true);
     this.membership = new Membership({
-      ...{ world, coordinator, config: { ...CONFIG, zone }, address, self, role, rings, master },
+      ...{ world, coordinator, config: { ...CONFIG, zone }, address, self, role, rings },
       failed: (error) => Promise.reject(error),
     });
     this.membership.start();
