@@ -18,6 +18,7 @@ import { backoffMs } from "../platform/system.ts";
 import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import { RING_REQUEST, ringFromMessage } from "../ring/document.ts";
 import { OLDEST_LEVEL } from "../ring/features.ts";
+import { FULL_STOP_ADVICE } from "../ring/old_levels.ts";
 import { isBlank, membersOf, type Ring } from "../ring/ring.ts";
 import { routing } from "../rpc/messages.ts";
 import type { Ring as RingMessage } from "../../proto/gen/kv/v1/ring.ts";
@@ -227,8 +228,7 @@ export class RingSource {
     if (message.level < OLDEST_LEVEL) {
       const problem = `${from} belongs to a cluster that is too old for this client`;
       const levels = `its ring has level ${message.level}, and the client needs ${OLDEST_LEVEL}`;
-      const way = "Stop all servers, and start the new ones on the same data";
-      throw new KvError("refused", `${problem}: ${levels}. ${way}`);
+      throw new KvError("refused", `${problem}: ${levels}. ${FULL_STOP_ADVICE}`);
     }
     const before = this.#current;
     // A blank ring gives way to one that a master has accepted, not to that of a listed process.

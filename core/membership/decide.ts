@@ -138,7 +138,7 @@ function isUnanimous({ own, others, absent }: Survey): boolean {
 
 /**
  * Whether this machine should give a ZooKeeper ensemble of release 0.4 its first generation. The machine with the
- * lowest address does that, once all are upgraded and serve.
+ * lowest address does that, once all of them serve.
  */
 function mayUpgrade(survey: Survey): boolean {
   const machines = present(survey);

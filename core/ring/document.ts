@@ -2,7 +2,7 @@
 
 import { KvError, messageOf } from "../platform/errors.ts";
 import { PROMISE_MS_MIN } from "../platform/limits.ts";
-import { LEVEL } from "./features.ts";
+import { LEVEL, OLDEST_LEVEL } from "./features.ts";
 import { raised } from "./old_levels.ts";
 import {
   asMember,
@@ -197,7 +197,6 @@ export function ringFromMessage(message: RingMessage): Ring {
   });
   const ring = {
     ...others,
-    level: others.level || 1, // the first rings had none
     settings: settings as ClusterSettings,
     nodes,
     standbys,
@@ -297,7 +296,7 @@ function isContainer(value: unknown): value is Record<string, unknown> {
 export function checkRing(ring: Ring): void {
   checkSettings(ring.settings);
   checkCount(ring.version, 1, "version");
-  checkCount(ring.level, 1, "level");
+  checkCount(ring.level, OLDEST_LEVEL, "level");
   checkCount(ring.versionsAbove ?? 0, 0, "versionsAbove");
   for (const name of ["clusterId", "writer", "nonce"] as const) {
     if (ring[name] === "") refuse(`${name} is empty`);

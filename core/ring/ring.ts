@@ -469,10 +469,3 @@ export function checkSameSettings(configured: ClusterSettings, cluster: ClusterS
 export function clusterSettingsOf(config: Config): ClusterSettings {
   return { msn: config.msn, hash: config.hash, levels: config.levels };
 }
-
-/** The error of a request that needs the feature `transactions`, while the ring lacks it. */
-export function upgradeFirst(): KvError {
-  const message =
-    "transactions and Redis commands need every server to run this version: finish the upgrade (see kv status)";
-  return new KvError("refused", message);
-}

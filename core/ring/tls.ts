@@ -3,8 +3,6 @@
 import { isBlank, type Ring } from "./ring.ts";
 import { isTlsStage, type TlsMode, type TlsStage, type TlsUse } from "../tls/transition.ts";
 
-export const UNFINISHED_UPGRADE = "not every server runs this version: finish the upgrade (see kv status)";
-
 /** A change of the stage. Undefined stands for a cluster that has not begun. */
 export interface TlsChange {
   readonly from: TlsStage | undefined;

@@ -119,7 +119,7 @@ const STEPS: Readonly<Record<string, (engine: Engine) => Promise<void>>> = {
     assertMatch(await proxy.sh("kv-health 2>&1 || echo $?"), /^not ready: the server is starting.*\s+1$/);
   },
 
-  async "a lone server holds its keys in 192 MiB, under load and health checks"(engine) {
+  async "a standalone server holds its keys in 192 MiB, under load and health checks"(engine) {
     await using server = await Container.healthy(engine, [...limitedTo(192), IMAGE]);
     await server.load(350_000);
     assertEquals(await server.stop(), 0);

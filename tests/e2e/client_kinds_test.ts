@@ -1,4 +1,4 @@
-/** A lone `kv server` for the clients of Sentinel and of Redis Cluster. long/clients_test.ts has more libraries. */
+/** A standalone `kv server` for the clients of Sentinel and of Redis Cluster. long/clients_test.ts has more libraries. */
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { freePort } from "./harness/ports.ts";
@@ -7,7 +7,7 @@ import { ServerMachine } from "./harness/servers.ts";
 import { redisReplies } from "./redis/inline.ts";
 import { startLibraries } from "./redis/programs.ts";
 
-Deno.test("clients: a lone server names itself, with the port for the client's kind of connection", async () => {
+Deno.test("clients: a standalone server names itself, with the port for the client's kind of connection", async () => {
   await using directory = await TempDirectory.make();
   const certs = `${directory.path}/certs`;
   for (const kind of ["ca", "node"]) assertEquals((await runKv(["cert", kind, "--dir", certs])).code, 0);

@@ -1,4 +1,4 @@
-/** The first start of a lone `kv server` beside a dump that a real Redis has written. */
+/** The first start of a standalone `kv server` beside a dump that a real Redis has written. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { freePort } from "./harness/ports.ts";

@@ -1,4 +1,4 @@
-/** The passwords of a lone `kv server` on all its ports, and its log of who has changed what. */
+/** The passwords of a standalone `kv server` on all its ports, and its log of who has changed what. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { freePort } from "./harness/ports.ts";

@@ -11,7 +11,7 @@ const PEERS = ["--peers", HOSTS.join()];
 const flagsOf = (path: string, host: string) => ["--bind", host, "--dir", `${path}/${host}`];
 
 Deno.test(
-  "peers: a lone server becomes one of three, and an empty machine replaces it",
+  "peers: a standalone server becomes one of three, and an empty machine replaces it",
   needs("zookeeper"),
   async () => {
     await using stack = new AsyncDisposableStack();

@@ -1,4 +1,4 @@
-/** A lone server with an archive in a directory: a flush is undone, and a new server starts from the archive. */
+/** A standalone server with an archive in a directory: a flush is undone, and a new server starts from the archive. */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { runKv, TempDirectory } from "./harness/process.ts";

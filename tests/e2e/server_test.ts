@@ -1,4 +1,4 @@
-/** A lone `kv server`, started as redis-server is. */
+/** A standalone `kv server`, started as redis-server is. */
 
 import { assert, assertEquals, assertMatch, assertNotMatch, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";

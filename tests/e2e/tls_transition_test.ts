@@ -1,4 +1,4 @@
-/** A lone server turns TLS on. long/tls_transition_test.ts does that in clusters. */
+/** A standalone server turns TLS on. long/tls_transition_test.ts does that in clusters. */
 
 import { assertEquals, assertMatch, assertNotEquals, assertNotMatch } from "@std/assert";
 import { freePort } from "./harness/ports.ts";

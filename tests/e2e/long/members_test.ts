@@ -156,14 +156,14 @@ for (const msn of [1, 137]) {
         await machine.process.errorLine(DRAINED);
         assertEquals([await httpStatus(first, "/livez"), await httpStatus(first, "/readyz")], [200, 503]);
         await machine.stop();
-        const lone = await runKv([
+        const standalone = await runKv([
           "admin",
           "recover",
           "--dir",
           `${cluster.path}/${first}`,
           "--accept-data-loss",
         ]);
-        assertMatch(lone.err, DRAINED);
+        assertMatch(standalone.err, DRAINED);
       });
       await step("a dead machine is drained, and learns that when it returns", async () => {
         const machine = cluster.machines.get(second)!;
@@ -183,8 +183,8 @@ for (const msn of [1, 137]) {
         const replies = await stopCounting();
         assertEquals(replies, replies.map((_, i) => `+OK :${i + 1}`));
         await cluster.machines.get(kept)!.stop();
-        const lone = stack.use(new ServerMachine([...cluster.argsOf(kept), "--addr", "127.0.0.1:"]));
-        assertEquals(await lone.ask(AUTH, "INCR counter"), `+OK :${replies.length + 1}`);
+        const standalone = stack.use(new ServerMachine([...cluster.argsOf(kept), "--addr", "127.0.0.1:"]));
+        assertEquals(await standalone.ask(AUTH, "INCR counter"), `+OK :${replies.length + 1}`);
       });
     },
   );
@@ -221,8 +221,8 @@ Deno.test("members: keep-only gathers the slots of four machines, with TLS", nee
   assertMatch((await kv("status")).out, /start it without --peers/);
   await machines[3]!.process.kill();
   // It keeps its address, so the client needs no other.
-  const lone = stack.use(new ServerMachine(argsOf(hosts[3]!)));
-  await lone.process.ready("redis");
+  const standalone = stack.use(new ServerMachine(argsOf(hosts[3]!)));
+  await standalone.process.ready("redis");
   await withClient(async (client) => {
     for (const key of keys) assertNotEquals(await client.get(key), undefined, key);
     assertEquals((await client.ring()).forced, undefined);

@@ -56,7 +56,7 @@ Deno.test(
   async () => {
     await using stack = new AsyncDisposableStack();
     const redis = `${freePort()}`;
-    const lone = `${freePort()}`;
+    const standalone = `${freePort()}`;
     const node = at(freePort());
     const flags = async (
       port: string,
@@ -64,7 +64,7 @@ Deno.test(
     await stack.use(
       new KvProcess([...await flags(redis), "--repl-diskless-sync-delay", "0"], { program: "redis-server" }),
     ).line(/Ready to accept/);
-    const server = stack.use(new ServerMachine([...await flags(lone), "--addr", node]));
+    const server = stack.use(new ServerMachine([...await flags(standalone), "--addr", node]));
     await server.process.ready("redis");
     let printed = await move({
       from: redis,
@@ -95,7 +95,7 @@ Deno.test(
         copy.signal("SIGTERM");
       },
     } as const;
-    printed += await move({ ...leaving, from: lone, addr: node, port: sharded });
+    printed += await move({ ...leaving, from: standalone, addr: node, port: sharded });
     await server.stop();
     printed += await move({ ...leaving, from: sharded, addr: masters, port: redis });
 

@@ -56,7 +56,7 @@ Deno.test(
 );
 
 Deno.test(
-  "recover: copies of all volumes become a cluster, and one becomes a lone server",
+  "recover: copies of all volumes become a cluster, and one becomes a standalone server",
   needs("zookeeper"),
   async () => {
     await using stack = new AsyncDisposableStack();
@@ -76,8 +76,8 @@ Deno.test(
     await copies[0]!.replies("APPEND origin +copy", /^:/);
     await Promise.all(copies.map(({ process }) => process.kill()));
 
-    const loneArgs = ["--bind", ownHost(7), "--addr", "127.0.0.1:", "--dir", `${path}/snapshot`];
-    assertMatch((await runKv(["server", ...loneArgs])).err, /kv admin recover --dir/);
+    const standaloneArgs = ["--bind", ownHost(7), "--addr", "127.0.0.1:", "--dir", `${path}/snapshot`];
+    assertMatch((await runKv(["server", ...standaloneArgs])).err, /kv admin recover --dir/);
     const recovered = await runKv([
       "admin",
       "recover",
@@ -87,11 +87,11 @@ Deno.test(
       "--yes",
     ]);
     assertEquals(recovered.code, 0, recovered.err);
-    const lone = stack.use(new ServerMachine(loneArgs));
-    await lone.replies("APPEND origin +lone", /^:8$/);
-    await lone.stop();
-    lone.start();
-    await lone.replies("GET origin", /old\+lone$/);
+    const standalone = stack.use(new ServerMachine(standaloneArgs));
+    await standalone.replies("APPEND origin +lone", /^:8$/);
+    await standalone.stop();
+    standalone.start();
+    await standalone.replies("GET origin", /old\+lone$/);
 
     await settledOwner(HOSTS);
     await originals[1]!.replies("GET origin", /old$/);
@@ -104,10 +104,10 @@ Deno.test(
   async () => {
     await using stack = new AsyncDisposableStack();
     const { path } = stack.use(await TempDirectory.make());
-    const loneArgs = ["--bind", HOSTS[0]!, "--addr", "127.0.0.1:", "--dir", `${path}/${HOSTS[0]}`];
-    const lone = stack.use(new ServerMachine(loneArgs));
-    await lone.replies("SADD seen alone", /^:1$/);
-    await lone.stop();
+    const standaloneArgs = ["--bind", HOSTS[0]!, "--addr", "127.0.0.1:", "--dir", `${path}/${HOSTS[0]}`];
+    const standalone = stack.use(new ServerMachine(standaloneArgs));
+    await standalone.replies("SADD seen alone", /^:1$/);
+    await standalone.stop();
     const [survivor, ...others] = machinesAt(stack, path, HOSTS);
     await settledOwner(HOSTS);
     await survivor!.replies("SADD seen three", /^:/);
@@ -118,10 +118,10 @@ Deno.test(
     assertEquals(code, 0, err);
     await survivor!.stop();
     assertMatch((await runKv(["server", ...survivor!.args])).err, /Start it once without --peers/);
-    lone.start();
-    await lone.replies("SADD seen again", /^:/);
-    await lone.replies("SCARD seen", /^:3$/);
-    await lone.replies("CONFIG GET maxmemory", /123456789$/);
+    standalone.start();
+    await standalone.replies("SADD seen again", /^:/);
+    await standalone.replies("SCARD seen", /^:3$/);
+    await standalone.replies("CONFIG GET maxmemory", /123456789$/);
   },
 );
 
@@ -144,8 +144,8 @@ Deno.test(
       "--yes",
     ]);
     assertEquals(code, 0, err);
-    const lone = stack.use(new ServerMachine(["--bind", HOSTS[0]!, "--dir", directory]));
-    await lone.replies("SET side alone", /^\+OK$/);
+    const standalone = stack.use(new ServerMachine(["--bind", HOSTS[0]!, "--dir", directory]));
+    await standalone.replies("SET side alone", /^\+OK$/);
     assertMatch((await runKv(["get", "side", "--addr", HOSTS[0]!])).out, /alone/);
 
     for (const machine of pair) machine.start();
@@ -153,7 +153,7 @@ Deno.test(
     assertMatch((await runKv(["status", "--addr", HOSTS[1]!])).out, /serves nothing, because an operator/);
 
     // With peers again, the survivor's data wins.
-    await lone.stop();
+    await standalone.stop();
     survivor!.start();
     await pair[0]!.replies("GET side", /alone$/);
   },

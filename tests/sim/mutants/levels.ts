@@ -1,4 +1,4 @@
-/** Mutants of ring levels: a feature is used before its level, or a missing ring gets the wrong answer. */
+/** Mutants of ring levels: a level rises too early, or an old or missing ring gets the lax answer. */
 
 import { type Mutant, mutantsOf } from "./mutant.ts";
 
@@ -26,4 +26,27 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     "ring.passwords !== undefined",
     "a file's password overrides the cluster's",
   ]]),
+  ...mutantsOf("core", { test: "tests/unit/upgrade/ring_test.ts" }, [
+    [
+      "levels: a raised ring claims a whole history",
+      "ring/old_levels.ts",
+      "ring.level < LOGIN_HISTORY_LEVEL ?",
+      "false ?",
+      "an old file revives deleted users",
+    ],
+    [
+      "levels: a raised ring has no stage of TLS",
+      "ring/old_levels.ts",
+      '    tls: { stage: "only" },\n',
+      "",
+      "a cluster with TLS admits plain callers after its upgrade",
+    ],
+    [
+      "levels: the ring is raised beside older servers",
+      "upgrade/ring.ts",
+      "      running.length > 0\n",
+      "      false\n",
+      "an older replica acknowledges records that it cannot apply",
+    ],
+  ]),
 ];

@@ -311,7 +311,7 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
     "any user's certificate can take part in elections",
   ]]),
   ...mutantsOf("core/host/peers", { test: "tests/e2e/long/recover_test.ts", filter: "--alone forgets" }, [[
-    "a lone start uses the old coordinator",
+    "a standalone start uses the old coordinator",
     "last_member.ts",
     'of ["coordinator", "zookeeper"]',
     'of ["zookeeper"]',

@@ -18,13 +18,6 @@ const OF_RULES = mutantsOf("core", { test: "tests/unit/tls/transition_test.ts" }
     "an emptied ZooKeeper lets plain callers in",
   ],
   [
-    "transition: a ring of release 0.8 opens it",
-    "ring/tls.ts",
-    'supports(ring, "tlsStages") ? "transition"',
-    'true ? "transition"',
-    "a cluster with TLS admits plain callers during its upgrade",
-  ],
-  [
     "transition: the setting alone opens the Redis port",
     "tls/transition.ts",
     "this.#stage !== undefined && this.mayHavePlainClients",

@@ -73,7 +73,7 @@ Deno.test("maxmemory: CONFIG SET voids an edit that waits", async () => {
   assertEquals(megabytes(), 100);
 });
 
-Deno.test("maxmemory: a lone server applies its directives, but keeps a limit that kv has raised", async () => {
+Deno.test("maxmemory: a standalone server applies its directives, but keeps a limit that kv has raised", async () => {
   const { start, set, megabytes, primary } = await machines();
   for (const [directive, wanted] of [[2, 5], [3, 5], [6, 6], [1, 1]] as const) {
     await set(5 * MB, 2 * MB);
