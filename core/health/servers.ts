@@ -65,7 +65,7 @@ function whyNotFetched(servers: readonly ServerStatus[]): Cause {
   if (unreadable !== undefined) {
     return {
       what: `the servers have a ring that this version of kv cannot read: ${unreadable.ringError?.message}`,
-      todo: "use the kv command of their version. If they are older, you can also upgrade the servers first",
+      todo: "use the kv command of their version",
     };
   }
   const reason = servers.find(({ ringError }) => ringError !== undefined)?.ringError?.message;
