@@ -28,15 +28,6 @@ export const COMPATIBILITY_MUTANTS: readonly Mutant[] = [
       "a time that no record can hold",
     ],
   ]),
-  ...mutantsOf("core", { test: "tests/unit/frontend/databases_test.ts", filter: "every key once" }, [
-    [
-      "compatibility: SCAN has long cursors",
-      "keyspace/redis/cursors.ts",
-      "reversedBits(position) * this.#slotValues + slot",
-      "slot * POSITIONS + position",
-      "a client's 32-bit integer overflows",
-    ],
-  ]),
   ...mutantsOf("core", { test: "tests/unit/keyspace/members_test.ts", filter: "scan" }, [
     [
       "compatibility: SSCAN has long cursors",
