@@ -116,7 +116,7 @@ export interface LinkDelay {
 
 /** What the master must know of a node to choose the next owners and epochs. */
 export interface Succession {
-  /** The node's setting. A failover does not shrink an in-sync set below it. */
+  /** How many replicas the node's writes need. A failover does not shrink an in-sync set below it. */
   minInSync: number;
   /** Slots that the node owns and does not serve, because no other in-sync replica has answered since its restart. */
   waiting: number[];
@@ -124,6 +124,8 @@ export interface Succession {
   outrun: number[];
   /** Slots of which the node knows a later epoch than its ring does, each with that epoch. */
   later: SlotQuery[];
+  /** The node's minInSync is "auto", so `min_in_sync` follows from the ring. */
+  isMinInSyncAuto?: boolean | undefined;
 }
 
 /** The state of a node's disk, which the master compares with those of the other replicas. */
@@ -1014,7 +1016,7 @@ export const LinkDelay = {
 };
 
 function createBaseSuccession(): Succession {
-  return { minInSync: 0, waiting: [], outrun: [], later: [] };
+  return { minInSync: 0, waiting: [], outrun: [], later: [], isMinInSyncAuto: undefined };
 }
 
 export const Succession = {
@@ -1034,6 +1036,9 @@ export const Succession = {
     writer.ldelim();
     for (const v of message.later) {
       SlotQuery.encode(v!, writer.uint32(34).fork()).ldelim();
+    }
+    if (message.isMinInSyncAuto !== undefined) {
+      writer.uint32(40).bool(message.isMinInSyncAuto);
     }
     return writer;
   },
@@ -1099,6 +1104,13 @@ export const Succession = {
 
           reader.countElement();
           message.later.push(SlotQuery.decode(reader, reader.uint32()));
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.isMinInSyncAuto = reader.bool();
           continue;
       }
       reader.skip(tag);

@@ -626,6 +626,10 @@ export interface SlotStatus {
   forceable?:
     | NodeRef
     | undefined;
+  /** The restarted owner waits until most of the slot's replicas have answered, however long that takes. */
+  lacksMajority?:
+    | boolean
+    | undefined;
   /** A member of the in-sync set that does not keep up, and that minInSync needs. Writes are refused meanwhile. */
   stalled?:
     | NodeRef
@@ -708,6 +712,8 @@ export interface StatusReply {
   /** Data nodes and standbys: their followers and their configuration. */
   followers: FollowerStatus[];
   minInSync: number;
+  /** The node's minInSync is "auto", so `min_in_sync` follows from the ring. */
+  isMinInSyncAuto?: boolean | undefined;
   transferBytesPerSecond: number;
   /** All masters that are registered, those that wait included. */
   masters: string[];
@@ -4088,6 +4094,7 @@ function createBaseSlotStatus(): SlotStatus {
     lostValues: undefined,
     lacksLease: undefined,
     forceable: undefined,
+    lacksMajority: undefined,
     stalled: undefined,
     awaited: undefined,
   };
@@ -4136,6 +4143,9 @@ export const SlotStatus = {
     }
     if (message.forceable !== undefined) {
       NodeRef.encode(message.forceable, writer.uint32(130).fork()).ldelim();
+    }
+    if (message.lacksMajority !== undefined) {
+      writer.uint32(176).bool(message.lacksMajority);
     }
     if (message.stalled !== undefined) {
       NodeRef.encode(message.stalled, writer.uint32(138).fork()).ldelim();
@@ -4250,6 +4260,13 @@ export const SlotStatus = {
           }
 
           message.forceable = NodeRef.decode(reader, reader.uint32(), message.forceable);
+          continue;
+        case 22:
+          if (tag !== 176) {
+            break;
+          }
+
+          message.lacksMajority = reader.bool();
           continue;
         case 17:
           if (tag !== 138) {
@@ -4618,6 +4635,7 @@ function createBaseStatusReply(): StatusReply {
     writer: "",
     followers: [],
     minInSync: 0,
+    isMinInSyncAuto: undefined,
     transferBytesPerSecond: 0,
     masters: [],
     mismatches: [],
@@ -4690,6 +4708,9 @@ export const StatusReply = {
     }
     if (message.minInSync !== 0) {
       writer.uint32(96).uint32(message.minInSync);
+    }
+    if (message.isMinInSyncAuto !== undefined) {
+      writer.uint32(384).bool(message.isMinInSyncAuto);
     }
     if (message.transferBytesPerSecond !== 0) {
       writer.uint32(104).uint64(message.transferBytesPerSecond);
@@ -4884,6 +4905,13 @@ export const StatusReply = {
           }
 
           message.minInSync = reader.uint32();
+          continue;
+        case 48:
+          if (tag !== 384) {
+            break;
+          }
+
+          message.isMinInSyncAuto = reader.bool();
           continue;
         case 13:
           if (tag !== 104) {

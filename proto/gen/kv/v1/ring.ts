@@ -316,6 +316,10 @@ export interface Ring {
   formerPrimary?:
     | string
     | undefined;
+  /** The most nodes that have run at one time, less those that an operator has removed since. From level 10 on. */
+  peakNodes?:
+    | number
+    | undefined;
   /** Present once a master with an archive has been active. */
   archiving?:
     | Archiving
@@ -2058,6 +2062,7 @@ function createBaseRing(): Ring {
     departed: [],
     lastMember: undefined,
     formerPrimary: undefined,
+    peakNodes: undefined,
     archiving: undefined,
     loading: undefined,
     finalExport: undefined,
@@ -2143,6 +2148,9 @@ export const Ring = {
     }
     if (message.formerPrimary !== undefined) {
       writer.uint32(338).string(message.formerPrimary);
+    }
+    if (message.peakNodes !== undefined) {
+      writer.uint32(344).uint32(message.peakNodes);
     }
     if (message.archiving !== undefined) {
       Archiving.encode(message.archiving, writer.uint32(482).fork()).ldelim();
@@ -2354,6 +2362,13 @@ export const Ring = {
 
           message.formerPrimary = reader.string();
           continue;
+        case 43:
+          if (tag !== 344) {
+            break;
+          }
+
+          message.peakNodes = reader.uint32();
+          continue;
         case 60:
           if (tag !== 482) {
             break;
@@ -2436,6 +2451,7 @@ export const Ring = {
         : [],
       lastMember: isSet(object.lastMember) ? globalThis.String(object.lastMember) : undefined,
       formerPrimary: isSet(object.formerPrimary) ? globalThis.String(object.formerPrimary) : undefined,
+      peakNodes: isSet(object.peakNodes) ? globalThis.Number(object.peakNodes) : undefined,
       archiving: isSet(object.archiving) ? Archiving.fromJSON(object.archiving) : undefined,
       loading: isSet(object.loading) ? Loading.fromJSON(object.loading) : undefined,
       finalExport: isSet(object.finalExport) ? FinalExport.fromJSON(object.finalExport) : undefined,
@@ -2523,6 +2539,9 @@ export const Ring = {
     }
     if (message.formerPrimary !== undefined) {
       obj.formerPrimary = message.formerPrimary;
+    }
+    if (message.peakNodes !== undefined) {
+      obj.peakNodes = Math.round(message.peakNodes);
     }
     if (message.archiving !== undefined) {
       obj.archiving = Archiving.toJSON(message.archiving);
