@@ -4,6 +4,7 @@ import { Abort, type Context, Refusal } from "../../keyspace/context.ts";
 import { ScriptMissing } from "../../keyspace/redis/command.ts";
 import type { RowName } from "../../keyspace/rows.ts";
 import { finished, isSteps, type Steps } from "../../keyspace/steps.ts";
+import { assert } from "../../platform/assert.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
 import { LostValue } from "../../storage/entries/corrupt_row.ts";
 import { MEMORY_FULL } from "../../storage/memory_budget.ts";
@@ -340,7 +341,8 @@ export class Run implements RunHooks {
       else this.#rollBack();
       // It would reach the same limit when it comes alone, and hold up all clients once more.
       // One that has looked at a database may only need locks, which its run alone shows: see `LargeUnit.mayBeBrief`.
-      return outcome instanceof Refusal && rows.scanned === undefined
+      const hasReachedLimit = outcome instanceof Refusal || outcome === TOO_LARGE;
+      return hasReachedLimit && rows.scanned === undefined
         ? { ...this.#large(), isLarge: true }
         : this.#large();
     }
@@ -356,11 +358,15 @@ export class Run implements RunHooks {
     // A refusal may stem from rows that never existed together.
     for (const claim of rows.claims) if (claim.peek !== undefined) this.peeked.push(claim);
     if (outcome instanceof Refusal) return refused(outcome.code, outcome.message, outcome.reason);
+    if (overflow === undefined) {
+      // Another attempt would end in the same way.
+      const { code, message } = this.#bug(outcome);
+      return refused(code, message);
+    }
+    if (this.#before.isEmpty) return refused("too-large", overflow);
     // It may fit into a record of its own.
     this.#isFull ||= this.#replyBytes > SMALL_REPLY_BYTES;
-    return overflow !== undefined && this.#before.isEmpty
-      ? refused("too-large", overflow)
-      : this.#crowdedOut();
+    return this.#crowdedOut();
   }
 
   /**
@@ -410,6 +416,7 @@ export class Run implements RunHooks {
    * has moved up, which its front end counts as progress.
    */
   #crowdedOut(): Attempted {
+    assert(this.results.length > 0, "a unit that is alone or first in its batch is never crowded out");
     return this.#replyBytes > 0 ? { hasMovedUp: true } : {};
   }
 

@@ -11,7 +11,7 @@ import type { SlotParts } from "../slot.ts";
 export const RECORD_BYTES_MAX = 3 << 20;
 export const RECORD_ROWS_MAX = 16_384;
 /** The most bytes that a run may write to its overlay before it is stopped. */
-const OVERLAY_BYTES_MAX = OVERFLOW_BYTES_MAX + RECORD_BYTES_MAX;
+export const OVERLAY_BYTES_MAX = OVERFLOW_BYTES_MAX + RECORD_BYTES_MAX;
 
 /** Whether a run has outgrown all that a record could take, so that it need not go on. */
 export function isHopeless({ size, bytes }: Overlay, publishedBytes: number): boolean {
@@ -33,8 +33,10 @@ export function recordOverflow(
     return `the command changes more than ${RECORD_ROWS_MAX} rows (keys and pages)`;
   }
   const excess = overlay.bytes + publishedBytes + replyBytes - RECORD_BYTES_MAX;
-  if (excess <= 0 || excess <= overflowBytes(parts, overlay, replyBytes) + overlay.scratch().bytes) {
-    return undefined;
-  }
+  if (excess <= 0) return undefined;
+  // A hopeless run was stopped before it wrote its key's row, so all its new pages look like scratch pages.
+  const fits = !isHopeless(overlay, publishedBytes) &&
+    excess <= overflowBytes(parts, overlay, replyBytes) + overlay.scratch().bytes;
+  if (fits) return undefined;
   return `the command's changes and reply exceed the limit of ${RECORD_BYTES_MAX} bytes`;
 }

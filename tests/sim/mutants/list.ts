@@ -50,6 +50,7 @@ import { SHARD_PORT_MUTANTS } from "./shard_ports.ts";
 import { SHARED_CONNECTION_MUTANTS } from "./shared_connections.ts";
 import { SECOND_FAULT_MUTANTS } from "./second_faults.ts";
 import { SICK_MUTANTS } from "./sick.ts";
+import { SIZE_MUTANTS } from "./sizes.ts";
 import { TRANSACTION_MUTANTS } from "./transactions.ts";
 import { FEATURE_MUTANTS } from "./features.ts";
 import { ARCHIVE_READING_MUTANTS } from "./archive_reading.ts";
@@ -143,6 +144,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SHORTAGE_MUTANTS,
   ...CLOCK_MUTANTS,
   ...SICK_MUTANTS,
+  ...SIZE_MUTANTS,
   ...SECOND_FAULT_MUTANTS,
   ...COSTLY_TEXT_MUTANTS,
   ...NEXT_PASSWORD_MUTANTS,
