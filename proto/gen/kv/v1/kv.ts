@@ -818,7 +818,29 @@ export interface StatusReply {
     | string
     | undefined;
   /** Its values of the settings that must be the same on all servers. */
-  sharedSettings?: ServerSettings | undefined;
+  sharedSettings?:
+    | ServerSettings
+    | undefined;
+  /** What keeps going wrong in the server's process. Absent if nothing does. */
+  troubles?: Troubles | undefined;
+}
+
+export interface Troubles {
+  all: TroubleStatus[];
+}
+
+/** A fault that a server has logged, and that has lasted since. */
+export interface TroubleStatus {
+  /** A stable name, such as "checkpoints". */
+  name: string;
+  /** The kind of the problem that it makes in the verdict, such as "disks". */
+  kind: string;
+  /** What it means for the verdict: "note", "symptom", "degraded" or "unavailable". */
+  weight: string;
+  what: string;
+  cause: string;
+  /** The next step for the operator. */
+  todo: string;
 }
 
 export interface ServerSettings {
@@ -4668,6 +4690,7 @@ function createBaseStatusReply(): StatusReply {
     indexes: undefined,
     tls: undefined,
     sharedSettings: undefined,
+    troubles: undefined,
   };
 }
 
@@ -4809,6 +4832,9 @@ export const StatusReply = {
     }
     if (message.sharedSettings !== undefined) {
       ServerSettings.encode(message.sharedSettings, writer.uint32(986).fork()).ldelim();
+    }
+    if (message.troubles !== undefined) {
+      Troubles.encode(message.troubles, writer.uint32(1282).fork()).ldelim();
     }
     return writer;
   },
@@ -5151,6 +5177,132 @@ export const StatusReply = {
           }
 
           message.sharedSettings = ServerSettings.decode(reader, reader.uint32(), message.sharedSettings);
+          continue;
+        case 160:
+          if (tag !== 1282) {
+            break;
+          }
+
+          message.troubles = Troubles.decode(reader, reader.uint32(), message.troubles);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseTroubles(): Troubles {
+  return { all: [] };
+}
+
+export const Troubles = {
+  encode(message: Troubles, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.all) {
+      TroubleStatus.encode(v!, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Troubles): Troubles {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseTroubles();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.all.push(TroubleStatus.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseTroubleStatus(): TroubleStatus {
+  return { name: "", kind: "", weight: "", what: "", cause: "", todo: "" };
+}
+
+export const TroubleStatus = {
+  encode(message: TroubleStatus, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.kind !== "") {
+      writer.uint32(18).string(message.kind);
+    }
+    if (message.weight !== "") {
+      writer.uint32(26).string(message.weight);
+    }
+    if (message.what !== "") {
+      writer.uint32(34).string(message.what);
+    }
+    if (message.cause !== "") {
+      writer.uint32(42).string(message.cause);
+    }
+    if (message.todo !== "") {
+      writer.uint32(50).string(message.todo);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: TroubleStatus): TroubleStatus {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseTroubleStatus();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.name = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.kind = reader.string();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.weight = reader.string();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+
+          message.what = reader.string();
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+
+          message.cause = reader.string();
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+
+          message.todo = reader.string();
           continue;
       }
       reader.skip(tag);
