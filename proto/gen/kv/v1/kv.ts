@@ -822,7 +822,11 @@ export interface StatusReply {
     | ServerSettings
     | undefined;
   /** What keeps going wrong in the server's process. Absent if nothing does. */
-  troubles?: Troubles | undefined;
+  troubles?:
+    | Troubles
+    | undefined;
+  /** What admits callers without a login despite a password, until the ring reaches level 10; absent if nothing does. */
+  leftOpen?: string | undefined;
 }
 
 export interface Troubles {
@@ -4691,6 +4695,7 @@ function createBaseStatusReply(): StatusReply {
     tls: undefined,
     sharedSettings: undefined,
     troubles: undefined,
+    leftOpen: undefined,
   };
 }
 
@@ -4835,6 +4840,9 @@ export const StatusReply = {
     }
     if (message.troubles !== undefined) {
       Troubles.encode(message.troubles, writer.uint32(1282).fork()).ldelim();
+    }
+    if (message.leftOpen !== undefined) {
+      writer.uint32(1370).string(message.leftOpen);
     }
     return writer;
   },
@@ -5184,6 +5192,13 @@ export const StatusReply = {
           }
 
           message.troubles = Troubles.decode(reader, reader.uint32(), message.troubles);
+          continue;
+        case 171:
+          if (tag !== 1370) {
+            break;
+          }
+
+          message.leftOpen = reader.string();
           continue;
       }
       reader.skip(tag);

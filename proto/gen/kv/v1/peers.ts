@@ -23,6 +23,14 @@ export enum Origin {
   ROTATION = 5,
 }
 
+export interface SecretsRequest {
+}
+
+export interface SecretsReply {
+  /** The present one first. */
+  secrets: string[];
+}
+
 export interface HelloRequest {
   /** The caller, which the callee then greets too. Empty if the caller does not listen yet. */
   address: string;
@@ -156,6 +164,65 @@ export interface Holdings {
   /** The highest epoch that it has heard of, in any slot. */
   highestEpoch: number;
 }
+
+function createBaseSecretsRequest(): SecretsRequest {
+  return {};
+}
+
+export const SecretsRequest = {
+  encode(_: SecretsRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SecretsRequest): SecretsRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSecretsRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseSecretsReply(): SecretsReply {
+  return { secrets: [] };
+}
+
+export const SecretsReply = {
+  encode(message: SecretsReply, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.secrets) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SecretsReply): SecretsReply {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSecretsReply();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.secrets.push(reader.string());
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
 
 function createBaseHelloRequest(): HelloRequest {
   return { address: "", wantsProof: undefined };
@@ -929,6 +996,7 @@ export const Holdings = {
 /**
  * Calls between the machines of `kv server --peers`, at their nodes' ports. They need neither ZooKeeper nor a ring.
  * A machine is named by the address of its node. core/membership/README.md explains the terms.
+ * Only `Secrets` is for other servers: all that use the operator's ZooKeeper.
  */
 export type PeersDefinition = typeof PeersDefinition;
 export const PeersDefinition = {
@@ -950,6 +1018,15 @@ export const PeersDefinition = {
       requestType: ReportRequest,
       requestStream: false,
       responseType: Holdings,
+      responseStream: false,
+      options: {},
+    },
+    /** From a server that the operator's ZooKeeper does not admit: the secrets with which the cluster's servers log in. */
+    secrets: {
+      name: "Secrets",
+      requestType: SecretsRequest,
+      requestStream: false,
+      responseType: SecretsReply,
       responseStream: false,
       options: {},
     },
