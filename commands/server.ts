@@ -66,7 +66,7 @@ of them, and any one may fail. They need Java, and --tls with the directory that
     ),
     flag(
       "redis-defaults",
-      "take the defaults of Redis' container image: no protected mode, and --sentinel-port 0",
+      "stand in for Redis in its container image: the default of --sentinel-port is 0",
       { isRare: true },
     ),
     { ...cfgFlag, isRare: true },

@@ -46,7 +46,6 @@ export async function planOf(context: Context): Promise<ServerContext> {
     "tcp-backlog": redisBacklog(),
     "search-approximate": config.searchApproximate,
     "reads": config.reads,
-    ...hasRedisDefaults && { "protected-mode": "no" },
   };
   const { given, remarks } = overriddenBySettings(read, context);
   const conf = { ...read.conf, ...defaults, ...given };

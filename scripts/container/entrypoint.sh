@@ -80,8 +80,18 @@ run_as_redis() {
 }
 
 run_as_kv() {
-  # The default command of earlier images was kv up. It stays that for a volume which has its data.
+  # The default command, and its forms without protected mode. A volume that has the data of kv up goes on with that.
   case $* in
+    'server --http [::]:9780')
+      # Without a password or TLS, the console stays in the container, as the Redis port does by protected mode.
+      host=127.0.0.1
+      [ -z "${KV_REDIS_PASSWORD:-}${KV_TLS:-}" ] || host='[::]'
+      set -- server --http "$host:9780"
+      [ ! -d kv-data ] || set -- up --redis "$host:6379" --http "$host:9780" --insecure
+      ;;
+    'server --protected-mode no')
+      [ ! -d kv-data ] || set -- up --redis 0.0.0.0:6379 --insecure
+      ;;
     'server --http 0.0.0.0:9780 --insecure' | 'server --http [::]:9780 --insecure')
       [ ! -d kv-data ] || set -- up --redis 0.0.0.0:6379 --http "$3" --insecure
       ;;

@@ -7,6 +7,7 @@ import { runCompose } from "./compose.ts";
 import { Container, startPeers } from "./container.ts";
 import { Engine, IMAGE, STANDALONE_IMAGE } from "./engine.ts";
 
+const OPEN = ["--protected-mode", "no"];
 const WARNING = /^warning: this server has no password/m;
 
 /** Debian's redis-check-rdb is Redis' server under another name. It writes both kinds of files, as that image's user. */
@@ -29,7 +30,12 @@ const STEPS: Readonly<Record<string, (engine: Engine) => Promise<void>>> = {
         "own.conf",
       ]]
     ) {
-      await using server = await Container.healthy(engine, [await volumeOfRedis(engine), IMAGE, ...words]);
+      await using server = await Container.healthy(engine, [
+        await volumeOfRedis(engine),
+        IMAGE,
+        ...words,
+        ...OPEN,
+      ]);
       assertEquals([await server.askFromOutside("GET", "from"), await server.user()], ["redis", "999"]);
       assertMatch(await server.askFromOutside("SENTINEL", "masters"), /^ERR unknown command/);
       assertMatch(await server.log(), WARNING);
@@ -41,10 +47,12 @@ const STEPS: Readonly<Record<string, (engine: Engine) => Promise<void>>> = {
     const volume = await volumeOfRedis(engine);
     await engine.docker("run", "--rm", volume, IMAGE, "sh", "-c", "rm -r appendonlydir");
     await using first = await Container.healthy(engine, [volume, STANDALONE_IMAGE]);
-    assertEquals(await first.askFromOutside("APPEND", "from", "!"), "6");
+    assertMatch(await first.askFromOutside("GET", "from"), /DENIED/);
+    assertEquals(await first.cli("APPEND", "from", "!"), "6");
     assertEquals(await first.stop(), 0);
     await using second = await Container.healthy(engine, [volume, IMAGE, "redis-server"]);
     assertEquals(await second.cli("GET", "from"), "redis!");
+    assertMatch(await second.askFromOutside("GET", "from"), /DENIED/);
   },
 
   async "a shell starts it with a password, which no process shows, and the checks pass at any port"(engine) {
@@ -108,8 +116,12 @@ const STEPS: Readonly<Record<string, (engine: Engine) => Promise<void>>> = {
     const syscalls = [{ names: ["socket"], args, action: "SCMP_ACT_ERRNO", errnoRet: EAFNOSUPPORT }];
     const profile = `${engine.workspace}/no-ipv6.json`;
     Deno.writeTextFileSync(profile, JSON.stringify({ defaultAction: "SCMP_ACT_ALLOW", syscalls }));
-    await using server = await Container.healthy(engine, [`--security-opt=seccomp=${profile}`, IMAGE]);
-    assertEquals(await server.askFromOutside("PING"), "PONG");
+    await using server = await Container.healthy(engine, [
+      `--security-opt=seccomp=${profile}`,
+      "--env=KV_REDIS_PASSWORD=secret",
+      IMAGE,
+    ]);
+    assertMatch(await server.askFromOutside("PING"), /NOAUTH/);
     assertStringIncludes(await server.log(), "http://0.0.0.0:9780/");
   },
 
