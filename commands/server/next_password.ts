@@ -1,4 +1,4 @@
-/** The file of KV_NEXT_PASSWORD_FILE, and how a pod learns that a rolling restart waits for the password in it. */
+/** The file of KV_NEXT_PASSWORD_FILE, which has the password of a pod's next start. */
 
 import { hasPeers } from "../../core/host/server/machine.ts";
 import { ownPod } from "../../core/host/server/pod.ts";
@@ -10,18 +10,13 @@ import type { PasswordFile } from "../../core/server/next_password.ts";
 /** Returns the file, or undefined unless this is a pod with peers that will take its next password from there. */
 export function nextPasswordFile(plan: ServerContext): PasswordFile | undefined {
   const path = environment("KV_NEXT_PASSWORD_FILE");
-  const revision = ownPod()?.revision;
   // The directive overrides KV_REDIS_PASSWORD, also at the next start.
-  if (path === undefined || revision === undefined || plan.conf.requirepass || !hasPeers(plan.typed)) {
+  if (path === undefined || ownPod() === undefined || plan.conf.requirepass || !hasPeers(plan.typed)) {
     return undefined;
   }
   return {
     path,
     read: () => readPasswordFile(path),
-    async isAwaited(password) {
-      const { waitingRevisions } = await import("./waiting_pods.ts");
-      // A pod that has merely lost its volume comes back with the revision that it had.
-      return (await waitingRevisions(plan, password)).some((other) => other !== revision);
-    },
+    isAwaited: (password) => plan.credentials.wasGreetedWith(password),
   };
 }

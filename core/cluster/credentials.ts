@@ -60,6 +60,8 @@ export class Credentials implements TokenJudge {
   readonly #changed = new Listeners<[]>();
   /** Adds a listener, which is called when a token may have become invalid. */
   readonly onChange = this.#changed.add;
+  /** The token for which {@link wasGreetedWith} listens, and whether a machine has shown it. */
+  #awaited: { readonly token: string | undefined; isShown: boolean } | undefined;
 
   /**
    * Creates the credentials of a process that was started with this password.
@@ -158,8 +160,21 @@ export class Credentials implements TokenJudge {
     const words = wordsOf(token);
     if (words.some((word) => word !== NO_SECRET && this.secrets.includes(word))) return true;
     if (hasTls) return false;
+    const awaited = this.#awaited;
+    if (purpose === "peers" && awaited?.token && isAmong(awaited.token, words)) awaited.isShown = true;
     const mayUsePassword = !this.needsOperator || this.#isExempt(purpose);
     return (mayUsePassword && this.#acceptsPassword(words)) || this.#hasOperatorToken(words);
+  }
+
+  /**
+   * Whether a machine has greeted this one with the password, since the last call with that password. Greetings are
+   * repeated, so a caller polls. No call goes out, so neither a secret nor the password reaches a stranger.
+   */
+  wasGreetedWith(password: string): boolean {
+    const token = tokenOfPassword(password);
+    const wasShown = this.#awaited?.token === token && this.#awaited?.isShown === true;
+    this.#awaited = { token, isShown: false };
+    return wasShown;
   }
 
   #acceptsPassword(words: readonly string[]): boolean {

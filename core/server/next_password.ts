@@ -1,7 +1,7 @@
 /**
  * Follows the file that has the password of this machine's next start, which is a mounted Secret of Kubernetes. An edit
- * alone changes nothing. But a machine that the operator restarts with the new password cannot join if its disk is empty,
- * and the rolling restart would wait behind it for good. So then the password becomes valid beside the present one.
+ * alone changes nothing. But a machine that starts with the new password cannot join if its disk is empty, and a
+ * rolling restart or a scale-up would wait behind it for good. So then the password becomes valid beside the present one.
  */
 
 import { type ServerParts, withClient } from "./parts.ts";
@@ -21,8 +21,8 @@ export interface PasswordFile {
   readonly path: string;
   /** Returns the file's present password. Throws if it has none. */
   read(): string;
-  /** Whether the operator has begun a rolling restart, which waits for a machine that has only this password. */
-  isAwaited(password: string): Promise<boolean>;
+  /** Whether a machine that has only this password is trying to join. */
+  isAwaited(password: string): boolean;
 }
 
 /**
@@ -44,7 +44,7 @@ export function announcementOf(
   return { ...present, machine, password: next, isChanged: true };
 }
 
-/** Announces each new content of the file once, when a rolling restart waits for it. */
+/** Announces each new content of the file once, when a machine waits for it. */
 export class NextPassword {
   /** The hash of the last password that needed no further announcement. */
   #settled: string | undefined;
@@ -80,7 +80,7 @@ export class NextPassword {
     }
     if (configured !== undefined) {
       // A return to the present password only ends the one that the file had meanwhile.
-      if (next.hash !== this.present.password?.hash && !await file.isAwaited(text)) return;
+      if (next.hash !== this.present.password?.hash && !file.isAwaited(text)) return;
       const request = { ...editing([]), passwords: { added: [], configured } };
       await withClient(parts, ({ admin }) => admin.changeUser(request));
       parts.log("info", "the password of the next start is valid", { file: file.path });

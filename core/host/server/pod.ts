@@ -11,6 +11,5 @@ export function ownPod(): Pod | undefined {
     name,
     namespace: environment("KV_POD_NAMESPACE") ?? "",
     helmRelease: environment("KV_HELM_RELEASE") ?? "",
-    revision: environment("KV_POD_REVISION") || undefined,
   };
 }

@@ -16,10 +16,10 @@ export const NEXT_PASSWORD_MUTANTS: readonly Mutant[] = mutantsOf("core", {
   'if (revocationOf(ring, next.hash)?.isByCommand) return "revoked";',
   "",
   "a leaked password is valid again",
-]]).concat(mutantsOf("commands", { test: "tests/e2e/next_password_test.ts" }, [[
-  "an edit of the Secret alone admits an empty pod",
-  "server/next_password.ts",
-  "(other) => other !== revision",
-  "() => true",
-  "a password is valid although nobody has asked for a rotation",
+]]).concat(mutantsOf("core", { test: "tests/unit/server/next_password_test.ts", filter: "greets" }, [[
+  "any greeting makes the next password valid",
+  "cluster/credentials.ts",
+  "awaited?.token && isAmong(awaited.token, words)",
+  "awaited?.token",
+  "a password is valid although no pod waits for it",
 ]]));

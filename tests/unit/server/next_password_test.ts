@@ -5,6 +5,7 @@ import { withLoginChange } from "../../../core/acl/login_change.ts";
 import { defaultUserOf, passwordOf } from "../../../core/acl/passwords.ts";
 import { Acl, hashed, OPEN_DEFAULT } from "../../../core/acl/rules.ts";
 import { editing } from "../../../core/acl/users.ts";
+import { Credentials } from "../../../core/cluster/credentials.ts";
 import { asMember, createRing, type Ring } from "../../../core/ring/ring.ts";
 import { announcementOf } from "../../../core/server/next_password.ts";
 import type { ChangeUserRequest } from "../../../proto/gen/kv/v1/admin.ts";
@@ -95,4 +96,17 @@ Deno.test("next password: the file does not give back what a command has revoked
   cluster.revoke("new");
   assertEquals(cluster.edit("new"), ["revoked", "revoked", "revoked"]);
   assertEquals(cluster.valid, "old");
+});
+
+Deno.test("next password: it is awaited only while a machine greets with it", () => {
+  const own = new Credentials("old", false);
+  const isAwaitedAfter = (password: string, purpose: "peers" | "keys") => {
+    own.wasGreetedWith("new");
+    own.trusts(new Credentials(password, false).token(), purpose);
+    return own.wasGreetedWith("new");
+  };
+  assertEquals(isAwaitedAfter("typo", "peers"), false);
+  assertEquals(isAwaitedAfter("new", "keys"), false);
+  assertEquals(isAwaitedAfter("new", "peers"), true);
+  assertEquals(own.wasGreetedWith("new"), false);
 });

@@ -864,8 +864,6 @@ export interface Pod {
   /** Empty if it is not known, as is `helm_release`. */
   namespace: string;
   helmRelease: string;
-  /** The revision of its StatefulSet's template. `helm upgrade` and `kubectl rollout restart` make a new one. */
-  revision?: string | undefined;
 }
 
 /** How a node was started. The status fits its rows and its advice to that. */
@@ -5407,7 +5405,7 @@ export const SettingValue = {
 };
 
 function createBasePod(): Pod {
-  return { name: "", namespace: "", helmRelease: "", revision: undefined };
+  return { name: "", namespace: "", helmRelease: "" };
 }
 
 export const Pod = {
@@ -5420,9 +5418,6 @@ export const Pod = {
     }
     if (message.helmRelease !== "") {
       writer.uint32(26).string(message.helmRelease);
-    }
-    if (message.revision !== undefined) {
-      writer.uint32(34).string(message.revision);
     }
     return writer;
   },
@@ -5454,13 +5449,6 @@ export const Pod = {
           }
 
           message.helmRelease = reader.string();
-          continue;
-        case 4:
-          if (tag !== 34) {
-            break;
-          }
-
-          message.revision = reader.string();
           continue;
       }
       reader.skip(tag);
