@@ -17,9 +17,12 @@ replicas: 3
 separateNodes: true
 clusterDomain: cluster.local
 
-# A Secret with the password, and the key under which it has that. Without one, the server has no password.
+# A Secret with the password, and the key under which it has that. The chart needs this, tlsSecret or
+# allowNoPassword.
 passwordSecret: ""
 passwordSecretKey: password
+# Runs without a password. Unless there is TLS, whoever reaches the pods can then read and change the data.
+allowNoPassword: false
 # Further users, by name. Each has Redis' ACL rules, and a password in a Secret:
 #   shop: { rules: "~shop:* +@all", passwordSecret: shop, passwordSecretKey: password }
 users: {}
@@ -103,7 +106,7 @@ commonAnnotations: {}
 podLabels: {}
 podAnnotations: {}
 
-# The Service for clients.
+# The Service for clients. Only as a ClusterIP does it have the port of the console and the metrics.
 service:
   type: ClusterIP
   labels: {}
@@ -119,7 +122,7 @@ networkPolicy:
   enabled: false
   # Who may reach the Redis, Sentinel and shard ports, as NetworkPolicy peers. Empty: everybody.
   clients: []
-  # Who may reach the port of the console and the metrics. Empty: everybody.
+  # Who may reach the port of the console and the metrics. Empty: the same as clients.
   monitoring: []
 
 # These need the Prometheus Operator.

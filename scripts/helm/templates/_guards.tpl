@@ -15,6 +15,9 @@
 {{- if not (or $archive.credentialsSecret $archive.roleArn) }}{{ fail "set archive.credentialsSecret or archive.roleArn" }}{{ end }}
 {{- end }}
 {{- if and $values.tlsTransition (not $values.tlsSecret) }}{{ fail "tlsTransition needs tlsSecret" }}{{ end }}
+{{- if not (or (include "kv.needsLogin" .) $values.allowNoPassword) }}
+{{- fail "without a password, whoever reaches the pods could read and change the data. Store one in a Secret, and name that in passwordSecret. To do without, set allowNoPassword=true" }}
+{{- end }}
 {{- if hasKey $values.users "default" }}{{ fail "users cannot have the user default: its password is that of passwordSecret" }}{{ end }}
 {{- range $name, $user := $values.users }}
 {{- if regexMatch "^[.-]|/" $name }}{{ fail (printf "the user %q cannot begin with a dot or a dash, or have a slash" $name) }}{{ end }}
@@ -35,6 +38,7 @@
 {{- define "kv.checkUpgrade" -}}
 {{- $live := include "kv.live" . | fromJson }}
 {{- if $live }}
+{{- include "kv.checkPassword" (list . $live) }}
 {{- include "kv.checkTls" (list . $live) }}
 {{- include "kv.checkStorage" (list . $live) }}
 {{- else if .Release.IsUpgrade }}
@@ -50,6 +54,14 @@
 {{- if and $isOurs $isKv (eq (dig "metadata" "annotations" "kv/chart" "kv" .) $.Chart.Name) }}
 {{- fail (printf "the name would change from %s to %s, and the new pods would start without the data. Keep it with --set fullnameOverride=%[1]s" .metadata.name (include "kv.name" $)) }}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "kv.checkPassword" -}}
+{{- $values := (first .).Values }}
+{{- $hadPassword := contains "KV_REDIS_PASSWORD" (toJson (last .).spec.template.spec.containers) }}
+{{- if and $hadPassword (not $values.passwordSecret) (not $values.allowNoPassword) }}
+{{- fail "this release has a password, and the upgrade would drop it. Keep passwordSecret; with --reuse-values, Helm does that. To do without, set allowNoPassword=true" }}
 {{- end }}
 {{- end }}
 

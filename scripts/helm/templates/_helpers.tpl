@@ -45,6 +45,11 @@ annotations: {{ include "kv.strings" (list $values.commonAnnotations .annotation
 {{- toJson $all }}
 {{- end }}
 
+{{/* "true" if every caller needs a password or a certificate, and otherwise empty. */}}
+{{- define "kv.needsLogin" -}}
+{{- if or .Values.passwordSecret (and .Values.tlsSecret (not .Values.tlsTransition)) }}true{{ end }}
+{{- end }}
+
 {{- define "kv.domain" -}}
 {{ include "kv.name" . }}-peers.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}

@@ -148,7 +148,6 @@ test guesses against a hash. `helm template` finds no Secrets.
 - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
 - { name: KV_POD, value: $(POD) }
 - { name: KV_POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
-- { name: KV_POD_REVISION, valueFrom: { fieldRef: { fieldPath: "metadata.labels['controller-revision-hash']" } } }
 - { name: KV_HELM_RELEASE, value: {{ quote .Release.Name }} }
 {{- if $values.announceZones }}
 - { name: POD_ZONE, valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } } }

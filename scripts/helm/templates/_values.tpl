@@ -6,6 +6,7 @@ so these may be absent. A template cannot read values.yaml, and a test keeps the
 nameOverride: ""
 fullnameOverride: ""
 passwordSecretKey: password
+allowNoPassword: false
 users: {}
 tlsTransition: false
 reads: leased

@@ -20,7 +20,7 @@ spec:
       from: {{ toJson . }}
       {{- end }}
     - ports: [{ port: 9780 }]
-      {{- with $policy.monitoring }}
+      {{- with $policy.monitoring | default $policy.clients }}
       from: {{ toJson . }}
       {{- end }}
 {{- end }}

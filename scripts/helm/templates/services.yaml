@@ -22,7 +22,9 @@ spec:
     {{- range include "kv.redisPorts" . | fromJsonArray }}
     - { name: {{ .name }}, port: {{ int .port }} }
     {{- end }}
+    {{- if eq $service.type "ClusterIP" }}
     - { name: http, port: 9780 }
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service

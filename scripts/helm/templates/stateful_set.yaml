@@ -15,7 +15,8 @@ spec:
   replicas: {{ int $values.replicas }}
   # No pod gets ready before the others run.
   podManagementPolicy: Parallel
-  # With the pause before a stop, a pod has been ready for 10 s when the next one stops.
+  # With the pause before a stop, a pod has been ready for 10 s when the next one stops. Older Kubernetes ignores
+  # this under Parallel, which is safe, since readiness waits for the in-sync set.
   minReadySeconds: 5
   selector:
     matchLabels: {{ include "kv.selector" . }}

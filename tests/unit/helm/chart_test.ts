@@ -22,7 +22,9 @@ const read = (path: string) => Deno.readTextFileSync(`${CHART}/${path}`);
 
 /** Returns the objects by `KIND/NAME`. */
 function render(values: object, flags: readonly string[] = [], chart = CHART): Record<string, any> {
-  const settings = Object.entries(values).map(([key, value]) => `--set-json=${key}=${JSON.stringify(value)}`);
+  const settings = Object.entries({ allowNoPassword: true, ...values }).map(([key, value]) =>
+    `--set-json=${key}=${JSON.stringify(value)}`
+  );
   const text = run(HELM, "template", "kv", chart, "--kube-version=1.34", ...settings, ...flags);
   const objects = text.split(/^---$/m).map((each) => parse(each) as any).filter(Boolean);
   const byName = Object.fromEntries(objects.map((each) => [`${each.kind}/${each.metadata.name}`, each]));
@@ -88,6 +90,8 @@ Deno.test("chart: wrong types and contradictions are refused", needs("helm"), ()
     [{ fullnameOverride: "Cache" }, "fullnameOverride"],
     [{ fullnameOverride: "a".repeat(53) }, "52 characters"],
     [{ tlsTransition: true }, "needs tlsSecret"],
+    [{ allowNoPassword: false }, "without a password"],
+    [{ allowNoPassword: null, tlsSecret: "t", tlsTransition: true }, "without a password"],
     [{ "users.default": { rules: "", passwordSecret: "a" } }, "user default"],
     [{ "users.shop": { rules: "~* >secret", passwordSecret: "a" } }, "have a password"],
     [{ users: { "a/b": { rules: "", passwordSecret: "a" } } }, "have a slash"],
@@ -192,7 +196,13 @@ Deno.test("chart: two copies under one parent share no name and no pod", needs("
     JSON.stringify({ apiVersion: "v2", name: "app", version: "1.0.0", dependencies }),
   );
   const objects = render(
-    { "cache.nameOverride": "cache", "queue.fullnameOverride": "jobs", "queue.enabled": true },
+    {
+      "cache.nameOverride": "cache",
+      "queue.fullnameOverride": "jobs",
+      "queue.enabled": true,
+      "cache.passwordSecret": "a",
+      "queue.tlsSecret": "b",
+    },
     [],
     parent.path,
   );
@@ -295,9 +305,19 @@ Deno.test(
     const [own, redis, http] = render(values)["NetworkPolicy/kv"].spec.ingress;
     assertEquals([own.ports, own.from.length], [undefined, 2]);
     assertEquals(redis, { from: clients, ports: [6379, 26379, 7000, 7001].map((port) => ({ port })) });
-    assertEquals(http, { ports: [{ port: 9780 }] });
+    assertEquals(http, { from: clients, ports: [{ port: 9780 }] });
+    const monitoring = [{ podSelector: { matchLabels: { app: "prometheus" } } }];
+    const watched = render({ networkPolicy: { enabled: true, clients, monitoring } });
+    assertEquals(watched["NetworkPolicy/kv"].spec.ingress[2].from, monitoring);
   },
 );
+
+Deno.test("chart: the console's port is not published outside the cluster", needs("helm"), () => {
+  const portsOf = (type: string) =>
+    render({ "service.type": type })["Service/kv"].spec.ports.map(({ port }: any) => port);
+  assertEquals(portsOf("ClusterIP"), [6379, 26379, 9780]);
+  for (const type of ["NodePort", "LoadBalancer"]) assertEquals(portsOf(type), [6379, 26379]);
+});
 
 Deno.test(
   "chart: Prometheus logs in, and every alert reads only this release's metrics",
@@ -379,7 +399,7 @@ Deno.test("chart: only tlsTransition lets a server with TLS take plain connectio
 });
 
 Deno.test(
-  "chart: an upgrade may turn TLS on only by a transition, and cannot reopen it",
+  "chart: an upgrade may turn TLS on only by a transition, and cannot reopen it or drop the password",
   needs("helm"),
   async () => {
     // `helm template` finds no live StatefulSet, so a value stands in for it.
@@ -406,5 +426,10 @@ Deno.test(
     assertThrows(() => upgrade(transition, tls, "rolling"), Error, "may not have TLS yet");
     assertThrows(() => upgrade(tls, {}), Error, "cannot turn it off");
     assertThrows(() => upgrade(tls, transition), Error, "has TLS already");
+    const strict = { ...tls, allowNoPassword: false };
+    const guarded = { ...strict, passwordSecret: "p" };
+    upgrade(strict, guarded);
+    upgrade(guarded, tls);
+    assertThrows(() => upgrade(guarded, strict), Error, "would drop it");
   },
 );
