@@ -3,6 +3,8 @@
 import { existsSync, symlinkSync } from "node:fs";
 import { basename } from "node:path";
 import { COMMITS, type Release } from "./releases.ts";
+import type { Client } from "../../core/client/api.ts";
+import type { openObserver } from "../e2e/harness/load.ts";
 
 const PROJECT = `${import.meta.dirname}/../..`;
 
@@ -14,6 +16,17 @@ export function checkOut(release: Release, directory: string): Promise<string> {
 /** The release that {@link checkOut} has unpacked into `tree`. */
 export function releaseIn(tree: string): Release {
   return basename(tree) as Release;
+}
+
+/** Opens the native client of the release in `tree`, inside the test's process. `tls` is as in the settings. */
+export async function openReleasedClient(
+  tree: string,
+  masters: readonly string[],
+  tls?: string,
+): Promise<Client & Disposable> {
+  const released: { openObserver: typeof openObserver } = await import(`${tree}/tests/e2e/harness/load.ts`);
+  const { client, [Symbol.dispose]: dispose } = released.openObserver(masters, tls);
+  return Object.assign(client, { [Symbol.dispose]: dispose });
 }
 
 /** Unpacks any commit into the new directory `tree`, and returns that. */

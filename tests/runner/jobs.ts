@@ -159,7 +159,7 @@ export function stages(binary: Binary = "packed", nowMs = Date.now()): Stage[] {
     stage("all-transfers", "the other transfer tables", { long: tables(seedOfDay).slice(2) }),
     stage("long-e2e", "tests/e2e/long", { long: longE2e }),
     ...hasContainers ? [stage("containers", "the image, Compose and the chart", { long: containers })] : [],
-    stage("upgrade", "rolling upgrades from earlier releases", {
+    stage("upgrade", "upgrades from the programs of earlier releases", {
       long: testFiles("tests/releases", "servers"),
     }),
     stage("e2e-source", "tests/e2e against scripts/kv, with 3 minutes of chaos", {

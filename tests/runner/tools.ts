@@ -151,7 +151,7 @@ const TABLE = {
   git: { title: "git", probe: "command -v git", packages: ["git"] },
   history: {
     title: "the releases in git's history",
-    probe: `git cat-file -e '${COMMITS["0.2"]}^{commit}'`,
+    probe: `git cat-file -e '${COMMITS["0.8"]}^{commit}'`,
     advice: "run the tests in a clone; in a shallow one, run git fetch --unshallow",
     use: /\bcheckOut\(/,
   },

@@ -8,7 +8,7 @@ const INCREMENT_PAUSE_MS = 20;
 
 /** Increments one key. Every error, and every reply but the next number, is a failure. */
 export class Counter extends SteadyCheck {
-  constructor(redis: Connection) {
-    super(INCREMENT_PAUSE_MS, async (count) => assertEquals(await redis.send("INCR", "counter"), count));
+  constructor(redis: Connection, key = "counter") {
+    super(INCREMENT_PAUSE_MS, async (count) => assertEquals(await redis.send("INCR", key), count));
   }
 }

@@ -27,12 +27,15 @@ export class Load implements AsyncDisposable {
   operations = 0;
 
   readonly #client: Client;
+  readonly #name: string;
   readonly #workers: Promise<void>[];
   #stopping = false;
   #goal = 0;
 
-  constructor(client: Client) {
+  /** Starts the load. Its keys begin with `name`, so loads that run at once need different names. */
+  constructor(client: Client, name = "load") {
     this.#client = client;
+    this.#name = name;
     this.#workers = Array.from({ length: WORKERS }, (_, worker) => this.#work(worker));
   }
 
@@ -53,7 +56,7 @@ export class Load implements AsyncDisposable {
 
   async #work(worker: number): Promise<void> {
     for (let round = 0; !this.#stopping; round++) {
-      const key = `load-${worker}-${round % KEYS_PER_WORKER}`;
+      const key = `${this.#name}-${worker}-${round % KEYS_PER_WORKER}`;
       const value = String(round);
       await this.#attempt(`put ${key} ${value}`, async () => {
         await this.#client.put(key, value);

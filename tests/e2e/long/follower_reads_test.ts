@@ -1,9 +1,8 @@
-/** `reads: followers` on three real machines: in each layout, with TLS, and beside a machine of release 0.8. */
+/** `reads: followers` on three real machines: in each layout, and with TLS. */
 
 import { assertEquals, assertGreater, assertMatch, assertNotMatch } from "@std/assert";
-import { checkOut } from "../../releases/sources.ts";
 import { needs } from "../../runner/tools.ts";
-import { forwardedReads, localReads, ReadCheck } from "../harness/local_reads.ts";
+import { localReads, ReadCheck } from "../harness/local_reads.ts";
 import { loopbackPlaces, type Peer, Peers, PEERS_LAYOUTS } from "../harness/peers.ts";
 import { eventually, pause, TempDirectory } from "../harness/process.ts";
 
@@ -78,32 +77,14 @@ for (const [name, layout] of Object.entries(PEERS_LAYOUTS)) {
 }
 
 Deno.test(
-  "followers serve no read until the last machine of 0.8 is upgraded",
-  needs("zookeeper", "history"),
+  "only the machines that have the setting serve reads as followers",
+  needs("zookeeper"),
   async () => {
     await using directory = await TempDirectory.make();
-    const program = `${await checkOut("0.8", directory.path)}/scripts/kv`;
-    await using peers = await Peers.prepare(loopbackPlaces(), { directory: directory.path, program });
-    await peers.start();
-    const upgrade = async (machine: Peer, flags: readonly string[]) => {
-      await machine.stop();
-      machine.program = undefined;
-      machine.moreFlags = flags;
-      machine.start();
-      await peers.whole();
-    };
+    await using peers = await Peers.prepare(loopbackPlaces(), { directory: directory.path });
     const [first, second, last] = peers.machines as [Peer, Peer, Peer];
-    await upgrade(first, FOLLOWERS);
-    await upgrade(second, FOLLOWERS);
-    // The stop of the old machine leaves a new one as the owner, which could grant leases.
-    await last.stop();
-    last.start();
-    const reader = (await followersOf(peers)).find((machine) => machine !== last)!;
-    for (let round = 0; round < 10; round++) await writeAndRead(peers, last, reader);
-    assertEquals(await localReads(peers, reader), 0);
-    assertGreater(await forwardedReads(peers, reader), 0);
-
-    await upgrade(last, []);
+    for (const machine of [first, second]) machine.moreFlags = FOLLOWERS;
+    await peers.start();
     await untilLocal(peers, (await followersOf(peers)).find((machine) => machine !== last)!);
     await writeAndRead(peers, first, last);
     assertEquals(await localReads(peers, last), 0);
