@@ -11,6 +11,7 @@ import {
   PASSWORD,
   PEER_HOSTS,
   peerFlags,
+  reservePeerHosts,
   type ServerDescription,
 } from "../releases/server_data.ts";
 import { eventually, runKv, TempDirectory } from "./harness/process.ts";
@@ -114,12 +115,6 @@ for (const name of LONE_SERVERS) {
     }
     await assertWhole(server, fixture, RESTORE_SLACK_MS[name]);
   });
-}
-
-/** The machines must run at the fixture's addresses, so two runs of this file take turns. */
-function reservePeerHosts(): Promise<Disposable> {
-  const reserve = () => Deno.listen({ hostname: PEER_HOSTS[0]!, port: 6378 });
-  return eventually("no other test uses the fixture's addresses", reserve);
 }
 
 for (const release of RELEASES) {

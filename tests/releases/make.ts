@@ -4,6 +4,7 @@
  *     scripts/deno run --allow-all tests/releases/make.ts [NAME...]
  *
  * Fixtures never change once committed. Run this for a new release only. It needs Java and ZooKeeper.
+ * `make_guarded.ts` makes those with revoked logins.
  */
 
 import { eventually, KvProcess, runKv, TempDirectory } from "../e2e/harness/process.ts";

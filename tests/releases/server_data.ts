@@ -4,6 +4,7 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { Connection, range } from "./connection.ts";
 import { describe, type Description, FAR_MS, writeAllTypes } from "./redis_data.ts";
 import { type Release } from "./releases.ts";
+import { eventually, PATIENCE_MS } from "../e2e/harness/process.ts";
 
 export const PASSWORD = "password-of-the-fixtures";
 
@@ -12,6 +13,15 @@ export const DATABASES: readonly string[] = ["--databases", "20"];
 
 /** The ring and ZooKeeper's files name these addresses. They lie beyond those of `ownHost`. */
 export const PEER_HOSTS: readonly string[] = ["127.254.0.1", "127.254.0.2", "127.254.0.3"];
+
+/** A test may have to wait for all tests of another file. */
+const TURN_MS = 10 * PATIENCE_MS;
+
+/** The machines of a fixture must run at its addresses, so their tests take turns. */
+export function reservePeerHosts(): Promise<Disposable> {
+  const reserve = () => Deno.listen({ hostname: PEER_HOSTS[0]!, port: 6378 });
+  return eventually("no other test uses the fixture's addresses", reserve, 100, TURN_MS);
+}
 
 /** The flags of one of three machines, whose directories lie below `parent`. */
 export function peerFlags(parent: string, host: string): string[] {
