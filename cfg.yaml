@@ -113,12 +113,13 @@
 # From 0 to 1h, or never. For nodes.
 #waitForCopiesMs: 30s
 
-# With `leased`, an owner serves reads locally under its lease, which relies on its clocks. With
-# `confirmed`, it first checks that its followers still follow it. Choose that if a hypervisor may
-# pause this machine. `followers` is like `leased`, and the node also answers short reads of its
-# Redis port from the replicas that it follows. Those reads are linearizable too.
-# One of leased, confirmed, followers. For nodes.
-#reads: leased
+# With `confirmed`, an owner answers a read once its followers have confirmed that it still is the
+# owner, which takes a round trip and relies on no clock. With `leased`, it answers at once under
+# its lease, so a read can be stale if a hypervisor hides a pause from the machine's clocks.
+# `followers` is like `leased`, and the node also answers short reads of its Redis port from the
+# replicas that it follows.
+# One of confirmed, leased, followers. For nodes.
+#reads: confirmed
 
 # The rate limit for snapshots that this node sends, to all followers together.
 # From 64KiB to 1TiB. For nodes.

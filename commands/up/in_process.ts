@@ -48,7 +48,7 @@ export async function startInProcess(
   const { config } = plan;
   const isOnlyNode = plan.present.length + plan.fresh.length === 1;
   await startNodes(plan, async (node) => {
-    const world = await realWorld(plan.config, node.name, credentials);
+    const world = { ...await realWorld(plan.config, node.name, credentials), isOneProcess: true };
     const server = new DataNode({
       world,
       coordinator,

@@ -22,6 +22,8 @@ export interface World {
    * no lease.
    */
   readonly isAlone?: boolean | undefined;
+  /** Whether all nodes of the cluster run in this process, and no other can join them. */
+  readonly isOneProcess?: boolean | undefined;
 }
 
 export interface Processor {

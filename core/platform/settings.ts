@@ -211,11 +211,12 @@ export const SETTINGS = {
   }, { default: 30_000, min: 0, max: HOUR_MS, unit: "ms" })),
   reads: choice({
     ...replication,
-    about: "With `leased`, an owner serves reads locally under its lease, which relies on its clocks. With " +
-      "`confirmed`, it first checks that its followers still follow it. Choose that if a hypervisor may " +
-      "pause this machine. `followers` is like `leased`, and the node also answers short reads of its Redis " +
-      "port from the replicas that it follows. Those reads are linearizable too.",
-  }, { default: "leased", choices: ["leased", "confirmed", "followers"] }),
+    about:
+      "With `confirmed`, an owner answers a read once its followers have confirmed that it still is the " +
+      "owner, which takes a round trip and relies on no clock. With `leased`, it answers at once under its " +
+      "lease, so a read can be stale if a hypervisor hides a pause from the machine's clocks. `followers` is " +
+      "like `leased`, and the node also answers short reads of its Redis port from the replicas that it follows.",
+  }, { default: "confirmed", choices: ["confirmed", "leased", "followers"] }),
   transferBytesPerSecond: integer({
     ...replication,
     about: "The rate limit for snapshots that this node sends, to all followers together.",

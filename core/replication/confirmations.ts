@@ -12,63 +12,92 @@ import type { Waiter } from "./write.ts";
  */
 const UNSERVED_CHECKS = 2;
 
+type Asker = Pick<Waiter, "failed">;
+
 /** A reply that waits for its confirmation. */
 interface Unconfirmed {
-  /** The time beyond which the leases of all in-sync followers must reach. Only a later heartbeat brings such a lease. */
-  readonly beyondMs: number;
-  readonly asker: Pick<Waiter, "failed">;
+  readonly asker: Asker;
   readonly answer: () => void;
 }
 
 /**
- * The unconfirmed replies of one owner. They wait for as long as its followers answer, however late. Each ends exactly
- * once, in a microtask, so that the owner's current state change completes first.
+ * The unconfirmed replies of one owner. They are numbered, and a heartbeat covers those that had a number when it was
+ * sent, so no clock takes part. They wait for as long as the followers answer, however late. Each ends exactly once, in
+ * a microtask, so that the owner's current state change completes first.
  */
 export class Confirmations {
-  /** In ascending order of `beyondMs`. */
+  /** How many replies have ever asked for a confirmation, which is the number of the latest. */
+  asks = 0;
+  /** The replies with the last `#waiting.length` numbers, in their order. */
   readonly #waiting: Unconfirmed[] = [];
-  /** Cancels the next check of whether the slot is served. It is set exactly while a reply waits. */
+  /**
+   * Cancels the next check of whether the slot is served. It is set while a reply waits, and stays set between replies,
+   * since a timer for each would cost more than a read.
+   */
   #cancelCheck: Cancel | undefined;
+  /** How many checks in a row have found the slot unserved, since a reply was last confirmed. */
+  #unservedChecks = 0;
 
   /** @param refusal returns why the slot is not served now, or undefined if it is */
   constructor(private readonly clock: Clock, private readonly refusal: () => KvError | undefined) {}
 
-  /** The `beyondMs` of the latest reply, or -1 if none waits. */
-  get awaitedMs(): number {
-    return this.#waiting.at(-1)?.beyondMs ?? -1;
+  add(asker: Asker, answer: () => void): void {
+    this.asks++;
+    this.#waiting.push({ asker, answer });
+    this.#checkLater();
   }
 
-  add(reply: Unconfirmed): void {
-    this.#waiting.push(reply);
-    if (this.#cancelCheck === undefined) this.#checkLater(UNSERVED_CHECKS);
-  }
-
-  /** Sends the replies that are confirmed, now that all in-sync followers have granted leases until this time. */
-  release(leaseUntilMs: number): void {
-    const count = this.#waiting.findLastIndex(({ beyondMs }) => leaseUntilMs > beyondMs) + 1;
-    this.#end(count, ({ answer }) => answer());
+  /** Sends the replies through this number, which all in-sync followers have confirmed. */
+  release(confirmedAsks: number): void {
+    const endedAsks = this.asks - this.#waiting.length;
+    this.#end(Math.min(confirmedAsks, this.asks) - endedAsks, ({ answer }) => answer());
   }
 
   fail(error: KvError): void {
     this.#end(this.#waiting.length, ({ asker }) => asker.failed(error));
-  }
-
-  #checkLater(checksLeft: number): void {
-    this.#cancelCheck = this.clock.after(UNSERVED_WAIT_MS / UNSERVED_CHECKS, () => {
-      const refusal = this.refusal();
-      if (refusal === undefined) this.#checkLater(UNSERVED_CHECKS);
-      else if (checksLeft > 1) this.#checkLater(checksLeft - 1);
-      else this.fail(refusal);
-    });
-  }
-
-  /** Ends the oldest `count` replies. */
-  #end(count: number, end: (reply: Unconfirmed) => void): void {
-    if (count === 0) return;
-    const ended = this.#waiting.splice(0, count);
-    inMicrotask(() => ended.forEach(end));
-    if (this.#waiting.length > 0) return;
     this.#cancelCheck?.();
     this.#cancelCheck = undefined;
   }
+
+  #checkLater(): void {
+    this.#cancelCheck ??= this.clock.after(UNSERVED_WAIT_MS / UNSERVED_CHECKS, this.#check);
+  }
+
+  readonly #check = (): void => {
+    this.#cancelCheck = undefined;
+    if (this.#waiting.length === 0) return;
+    const refusal = this.refusal();
+    this.#unservedChecks = refusal === undefined ? 0 : this.#unservedChecks + 1;
+    if (refusal !== undefined && this.#unservedChecks >= UNSERVED_CHECKS) this.fail(refusal);
+    else this.#checkLater();
+  };
+
+  /** Ends the oldest `count` replies. */
+  #end(count: number, end: (reply: Unconfirmed) => void): void {
+    if (count <= 0) return;
+    const ended = this.#waiting.splice(0, count);
+    this.#unservedChecks = 0;
+    inMicrotask(() => ended.forEach(end));
+  }
+}
+
+/** An owner, as far as it can confirm that it still owns its slot. See `SlotOwner.confirm`. */
+export interface Confirmer {
+  confirm(asker: Asker, answer: () => void): void;
+}
+
+/** Calls back once all these owners are confirmed, in one round trip. The asker fails, once, as soon as one is not. */
+export function confirmAll(owners: readonly Confirmer[], asker: Asker, answer: () => void): void {
+  if (owners.length === 0) return answer();
+  if (owners.length === 1) return owners[0]!.confirm(asker, answer);
+  let open = owners.length;
+  let hasFailed = false;
+  const failed: Asker["failed"] = (error) => {
+    if (!hasFailed) asker.failed(error);
+    hasFailed = true;
+  };
+  const confirmed = () => {
+    if (--open === 0) answer();
+  };
+  for (const owner of owners) owner.confirm({ failed }, confirmed);
 }

@@ -68,6 +68,13 @@ export class InSyncSet {
     return least;
   }
 
+  /** The number of the last reply to a client that all in-sync followers have confirmed; Infinity if there are none. */
+  confirmedAsks(): number {
+    let least = Infinity;
+    for (const { confirmedAsks } of this.effective) if (confirmedAsks < least) least = confirmedAsks;
+    return least;
+  }
+
   /** The highest share of its memory budget that an in-sync follower has reported. */
   get memoryShare(): number {
     let highest = 0;

@@ -9,6 +9,7 @@ import type { Address, Cancel, Incoming, Outgoing, World } from "../platform/por
 import { inMicrotask } from "../platform/microtask.ts";
 import { OUTAGE_MS } from "../platform/timing.ts";
 import { AckRate } from "./ack_rate.ts";
+import { BriefHeartbeats, unconfirmedOf } from "./brief_heartbeats.ts";
 import { Bypass } from "./bypass.ts";
 import type { IndexBuilds } from "./index_builds.ts";
 import { RecentDurations } from "../platform/recent_durations.ts";
@@ -16,6 +17,7 @@ import type { Ownership } from "./ownership.ts";
 import { type Owner, type Progress, STUCK_REFUSALS } from "./progress.ts";
 import { grantReads } from "./read_grants.ts";
 import { type Beginning, SnapshotSender, type TransferBudget } from "./snapshot_sender.ts";
+import { hasBriefHeartbeats } from "../ring/features.ts";
 import type { NodeRef } from "../ring/ring.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import type { Engine } from "../storage/engine.ts";
@@ -99,12 +101,18 @@ export interface LinkParts extends Pick<World, "clock" | "random" | "transport" 
   readonly keyRead: (slot: number, name: string) => void;
   /** Called when something has changed that may call for a proposal to the master. */
   readonly wake: () => void;
+  /** Has {@link Link.confirm} called at the end of this turn. */
+  readonly confirmSoon: () => void;
+  /** Whether that call is due. */
+  readonly isConfirmDue: () => boolean;
 }
 
 interface SentHeartbeat {
   readonly sentMs: number;
   readonly sentWallMs: number;
   readonly copies: readonly Progress[];
+  /** For each of the copies, its owner's `asks` at that time. */
+  readonly asks: readonly number[];
 }
 
 /**
@@ -141,6 +149,7 @@ export class Link implements Incoming<ReplicateReply> {
   readonly #unreported = new Set<Progress>();
   readonly #snapshots: SnapshotSender;
   readonly #bypass: Bypass;
+  readonly #brief: BriefHeartbeats;
   #outgoing: Outgoing<ReplicateBatch> | undefined;
   #cancelReopen: Cancel | undefined;
   #cancelGathering: Cancel | undefined;
@@ -171,6 +180,7 @@ export class Link implements Incoming<ReplicateReply> {
       unreadable: (progress) => progress.restart(parts.clock.monotonicMs() + UNREADABLE_MS),
     });
     this.#bypass = new Bypass(parts.transport, address, { ...NOTHING, from: parts.self, to });
+    this.#brief = new BriefHeartbeats(this.#slots, parts.ownership);
     this.#open();
   }
 
@@ -261,7 +271,9 @@ export class Link implements Incoming<ReplicateReply> {
     for (const { slot, epoch, reason } of reply.refusals) this.#refused(slot, epoch, reason);
     for (const position of reply.positions) this.#positioned(position);
     if (reply.synced > 0) this.#acked(reply.synced);
-    if (reply.heartbeat !== undefined) this.#leaseRenewed(reply.heartbeat);
+    if (reply.heartbeat === undefined) return;
+    if (!this.#brief.take(reply.heartbeat)) this.#leaseRenewed(reply.heartbeat);
+    this.#confirmRest();
   }
 
   drained(): void {
@@ -277,6 +289,7 @@ export class Link implements Incoming<ReplicateReply> {
     this.#sentNumber = 0;
     this.#unackedBytes = 0;
     this.#heartbeats.clear();
+    this.#brief.forget();
     this.#ready.clear();
     this.#unreported.clear();
     this.#snapshots.suspend();
@@ -328,17 +341,31 @@ export class Link implements Incoming<ReplicateReply> {
   }
 
   /**
-   * Sends a heartbeat for the slots at which replies to clients wait for the follower to confirm the ownership. If a
-   * heartbeat is in flight, this one is sent after its reply.
+   * Sends a heartbeat for the slots at which replies to clients wait for the follower to confirm the ownership. If one
+   * is in flight, the next follows its reply, so the busier the node is, the more reads share one.
    */
   confirm(): void {
-    const needsBypass = this.#needsBypass();
-    if (needsBypass ? !this.#bypass.isIdle : this.#heartbeats.size > 0) return;
-    const copies = [...this.#slots.values()].filter(({ counts, leaseUntilMs, owner }) =>
-      counts && leaseUntilMs <= owner.awaitedMs
-    );
-    if (needsBypass) this.#beatPastRecords(copies);
-    else this.#beat(undefined, copies);
+    if (this.#needsBypass()) {
+      if (this.#bypass.isIdle) this.#beatPastRecords(unconfirmedOf(this.#slots));
+    } else if (this.#takesBrief) {
+      const heartbeat = this.#nextBrief();
+      if (heartbeat !== undefined) this.#send({ heartbeat });
+    } else if (this.#heartbeats.size === 0) this.#beat(undefined, unconfirmedOf(this.#slots));
+  }
+
+  /** Follows a reply to a heartbeat up with another, if replies to clients have begun to wait since it was sent. */
+  #confirmRest(): void {
+    if (unconfirmedOf(this.#slots).length > 0) this.parts.confirmSoon();
+  }
+
+  get #takesBrief(): boolean {
+    const { ring } = this.parts.ownership;
+    return this.#outgoing !== undefined && ring !== undefined && hasBriefHeartbeats(ring);
+  }
+
+  /** Returns a brief heartbeat if one should go now. The caller must send it at once. */
+  #nextBrief(): Heartbeat | undefined {
+    return this.#takesBrief ? this.#brief.next(++this.#heartbeatNumber) : undefined;
   }
 
   /** Sends a keepalive. It renews no lease, but keeps the follower from reporting this node as silent. */
@@ -374,24 +401,27 @@ export class Link implements Incoming<ReplicateReply> {
     return this.parts.clock.monotonicMs() - movedMs < OUTAGE_MS;
   }
 
-  /** Sends a heartbeat by the bypass, for the slots in which the follower is in sync. Its reply only renews leases. */
+  /** Sends a heartbeat by the bypass, for the slots in which the follower is in sync. It only renews leases, and confirms. */
   #beatPastRecords(all: readonly Progress[]): void {
     const copies = all.filter(({ counts }) => counts);
     if (copies.length === 0) return;
-    const { sentMs, sentWallMs } = this.#sentNow(copies);
+    const { sentMs, sentWallMs, asks } = this.#sentNow(copies);
     this.#bypass.send(this.#nextHeartbeat(copies), ({ refusedSlots }) => {
-      for (const progress of copies) {
+      for (const [i, progress] of copies.entries()) {
         const isGranted = this.#slots.get(progress.slot) === progress &&
           !refusedSlots.includes(progress.slot);
-        if (isGranted) progress.owner.leaseRenewed(progress, sentMs, sentWallMs);
+        if (!isGranted) continue;
+        progress.owner.leaseRenewed(progress, sentMs, sentWallMs);
+        progress.owner.confirmedBy(progress, asks[i]!);
       }
-      this.confirm();
+      this.#confirmRest();
     });
   }
 
   #sentNow(copies: readonly Progress[]): SentHeartbeat {
     const { clock } = this.parts;
-    return { sentMs: clock.monotonicMs(), sentWallMs: clock.wallMs(), copies };
+    const asks = copies.map(({ owner }) => owner.asks);
+    return { sentMs: clock.monotonicMs(), sentWallMs: clock.wallMs(), copies, asks };
   }
 
   #nextHeartbeat(copies: readonly Progress[], comparedSlot?: number): Heartbeat {
@@ -419,7 +449,7 @@ export class Link implements Incoming<ReplicateReply> {
     const released = releasedBy(reply);
     const asked = reply.readRequest && new Set(reply.readRequest.slots);
     const unbuilt = new Set(reply.unbuilt?.slots);
-    for (const progress of heartbeat.copies) {
+    for (const [i, progress] of heartbeat.copies.entries()) {
       const { owner, slot } = progress;
       // The reply counts only for the epoch that the heartbeat named.
       if (this.#slots.get(slot) !== progress) continue;
@@ -440,12 +470,12 @@ export class Link implements Incoming<ReplicateReply> {
       if (readers !== undefined) owner.released(readers);
       owner.readGrants.replied(progress, number, asked?.has(slot) ?? false, nowMs);
       owner.leaseRenewed(progress, heartbeat.sentMs, heartbeat.sentWallMs);
+      owner.confirmedBy(progress, heartbeat.asks[i]!);
       if (digest?.slot === slot) this.parts.compared(progress, digest);
     }
     if (reply.readRequest !== undefined) this.#heardReads(reply.readRequest);
     if (stopping) this.parts.wake();
     if (reply.wallMs !== undefined) this.#heardWallClock(reply.wallMs);
-    this.confirm();
   }
 
   #heardReads({ readSlots, readNames }: ReadRequest): void {
@@ -602,7 +632,11 @@ export class Link implements Incoming<ReplicateReply> {
     for (const progress of told) this.#unreported.delete(progress);
     const committedSlots = told.map(({ slot }) => slot);
     const committedLsns = told.map(({ owner }) => owner.committedLsn);
-    this.#send({ number: this.#sending(records, marks, false), records, committedSlots, committedLsns });
+    // A confirmation that is due rides along, unless it would arrive only with the last of many bytes.
+    const isShort = this.#unackedBytes + records.length < BACKLOG_BYTES;
+    const heartbeat = isShort && this.parts.isConfirmDue() ? this.#nextBrief() : undefined;
+    const number = this.#sending(records, marks, false);
+    this.#send({ number, heartbeat, records, committedSlots, committedLsns });
   }
 
   /** Sends a part of a snapshot. Once it is installed, the follower reports where its log ends. */

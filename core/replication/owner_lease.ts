@@ -1,7 +1,7 @@
 /** The leases of a slot's owner: those that it holds from its followers, and those that it must wait out. */
 
 import type { Config } from "../platform/config.ts";
-import type { Clock } from "../platform/ports.ts";
+import type { Clock, World } from "../platform/ports.ts";
 import { LEASE_SHARE } from "../platform/timing.ts";
 import type { InSyncSet } from "./in_sync_set.ts";
 import type { Progress } from "./progress.ts";
@@ -29,7 +29,7 @@ export interface GrantedLeases {
 }
 
 /** The dependencies and settings that the leases of all owners of a node share. */
-export interface LeaseParts {
+export interface LeaseParts extends Pick<World, "isOneProcess"> {
   readonly clock: Clock;
   readonly leases: GrantedLeases;
   readonly reads?: Config["reads"];
@@ -40,10 +40,16 @@ export interface LeaseParts {
  * turn may pass its readings.
  */
 export class OwnerLease {
+  /**
+   * Whether a lease may take the place of a confirmation. Within one process that needs no trust in clocks: owner and
+   * successor read the same one, and any pause stops both.
+   */
+  readonly isTrusted: boolean;
   readonly #parts: LeaseParts;
 
   constructor(parts: LeaseParts, private readonly inSync: InSyncSet) {
     this.#parts = parts;
+    this.isTrusted = parts.reads !== "confirmed" || parts.isOneProcess === true;
   }
 
   /** How long the owner relies on a lease. That is less than the follower has promised, because clocks drift. */
@@ -66,7 +72,7 @@ export class OwnerLease {
   /** Whether the lease is proof enough for a reply, which then needs no confirmation. */
   suffices(nowMs?: number, wallMs?: number): boolean {
     if (this.inSync.leaseUntilMs === Infinity) return true;
-    return this.#parts.reads !== "confirmed" && this.holds(nowMs, wallMs);
+    return this.isTrusted && this.holds(nowMs, wallMs);
   }
 
   /** Whether the owner has a lease from every in-sync follower. */

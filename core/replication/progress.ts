@@ -49,12 +49,8 @@ export interface Owner extends KnownLog {
   readonly members: readonly NodeRef[];
   /** Whether the owner may lack writes: it has restarted, and no follower has confirmed its log yet. */
   readonly isUnconfirmed: boolean;
-  /**
-   * The monotonic time beyond which the leases of all in-sync followers must reach before the waiting replies to
-   * clients may be sent. Such leases prove that this node was still the owner when the requests came. It is -1 if no
-   * reply waits.
-   */
-  readonly awaitedMs: number;
+  /** How many replies to clients have asked for a confirmation so far. A heartbeat that is sent now covers them all. */
+  readonly asks: number;
   /** The last LSN in the owner's log file. A full disk cannot take back records up to here, so they may be sent. */
   readonly writtenLsn: number;
   /** The last LSN that the owner has fsynced. */
@@ -64,6 +60,8 @@ export interface Owner extends KnownLog {
   recordAt(lsn: number): EncodedRecord | undefined;
   /** Renews the follower's lease: it has replied to a heartbeat that was sent at this time. */
   leaseRenewed(progress: Progress, sentMs: number, sentWallMs: number): void;
+  /** Notes that the follower has accepted this epoch in a heartbeat that was sent when {@link asks} had this value. */
+  confirmedBy(progress: Progress, asks: number): void;
   /**
    * Notes that a follower outside the in-sync set has committed more than this log has. Returns whether the slot now
    * waits.
@@ -178,6 +176,8 @@ export class Progress {
    */
   leaseUntilMs = 0;
   leaseUntilWallMs = 0;
+  /** The owner's `asks` when it sent the latest heartbeat that the follower has accepted. It never falls. */
+  confirmedAsks = 0;
   /** The follower's standing request for a read lease: the heartbeat that it last replied to, and when that arrived. */
   readRequest: { readonly number: number; readonly arrivedMs: number } | undefined;
   /**

@@ -49,7 +49,7 @@ export class ReadGrants implements ReadGrantor {
    */
   grant(follower: Progress): number {
     const { readRequest } = follower;
-    if (readRequest === undefined || this.parts.reads === "confirmed") return 0;
+    if (readRequest === undefined) return 0;
     if (this.withheld === "all" || this.withheld === follower) return 0;
     if (this.owner.state !== "serving" || !follower.inRing || !this.lease.holds()) return 0;
     // The follower asked before its request arrived, so its lease ends before the owner's own.

@@ -400,7 +400,8 @@ class OwnerStream implements Incoming<ReplicateBatch> {
     }
     if (ownership.ring === undefined) throw new KvError("unavailable", "this node has not seen a ring yet");
     replica.watch.heard(this.#from, batch.isBusy);
-    if (batch.heartbeat !== undefined) this.#heartbeat(this.#from, batch.heartbeat);
+    if (batch.heartbeat?.isBrief) this.#confirm(this.#from, batch.heartbeat);
+    else if (batch.heartbeat !== undefined) this.#heartbeat(this.#from, batch.heartbeat);
     for (const { slot, epoch } of batch.queries) this.#query(this.#from, slot, epoch);
     for (const begin of batch.begins) replica.begin(this, begin);
     if (batch.part !== undefined) replica.receive(this, batch.part, (position) => this.#report(position));
@@ -432,6 +433,27 @@ class OwnerStream implements Incoming<ReplicateBatch> {
     this.replica.watch.broken(this.#from);
   }
 
+  /** Answers a brief heartbeat at once, ahead of the records of its message. */
+  #confirm(from: NodeRef, { number, slots, epochs }: Heartbeat): void {
+    const reply = this.#replyTo(number);
+    for (let i = 0; i < slots.length; i++) this.#accepts(from, slots[i]!, epochs[i]!, reply);
+    this.#flush(reply);
+  }
+
+  #replyTo(number: number): HeartbeatReply {
+    const stopping = this.replica.isStopping;
+    return { number, refusedSlots: [], refusedEpochs: [], releasedSlots: [], digest: undefined, stopping };
+  }
+
+  /** Whether the sender is the slot's latest owner that this node knows of. If not, the reply says so. */
+  #accepts(from: NodeRef, slot: number, epoch: number, reply: HeartbeatReply): boolean {
+    const { ownership } = this.parts;
+    if (!ownership.isRival(from, slot, epoch) && ownership.heard(slot, epoch)) return true;
+    reply.refusedSlots.push(slot);
+    reply.refusedEpochs.push(ownership.highest(slot));
+    return false;
+  }
+
   #heartbeat(from: NodeRef, heartbeat: Heartbeat): void {
     const { replica, parts: { engine, ownership } } = this;
     const { number, slots, epochs, committedLsns, comparedSlot, transfer } = heartbeat;
@@ -439,12 +461,7 @@ class OwnerStream implements Incoming<ReplicateBatch> {
     this.parts.builds.heardOwner(slots, heartbeat.isStartingIndexes === true);
     const unready = this.parts.builds.unreadyAmong(slots);
     const reply: HeartbeatReply = {
-      number,
-      refusedSlots: [],
-      refusedEpochs: [],
-      releasedSlots: [],
-      digest: undefined,
-      stopping: replica.isStopping,
+      ...this.#replyTo(number),
       diskShortage: engine.space.spareBytes < 0 ? engine.shortage : undefined,
       unbuilt: unready.length === 0 ? undefined : { slots: unready },
       memoryShare: shareIfFull(engine.memory.share),
@@ -453,16 +470,12 @@ class OwnerStream implements Incoming<ReplicateBatch> {
     const nowMs = this.parts.clock.monotonicMs();
     for (const [i, slot] of slots.entries()) {
       const epoch = epochs[i]!;
-      if (!ownership.isRival(from, slot, epoch) && ownership.heard(slot, epoch)) {
-        ownership.grantLease(slot, nowMs);
-        ownership.clocks.heard(heartbeat, i);
-        if (ownership.wasEntitledBefore(slot, epoch)) release(reply, slot, ownership.readersOf(slot, nowMs));
-        replica.committed(this, slot, epoch, committedLsns[i]!);
-        if (slot === comparedSlot) reply.digest = replica.digest(this, slot, epoch);
-      } else {
-        reply.refusedSlots.push(slot);
-        reply.refusedEpochs.push(ownership.highest(slot));
-      }
+      if (!this.#accepts(from, slot, epoch, reply)) continue;
+      ownership.grantLease(slot, nowMs);
+      ownership.clocks.heard(heartbeat, i);
+      if (ownership.wasEntitledBefore(slot, epoch)) release(reply, slot, ownership.readersOf(slot, nowMs));
+      replica.committed(this, slot, epoch, committedLsns[i]!);
+      if (slot === comparedSlot) reply.digest = replica.digest(this, slot, epoch);
     }
     reply.readRequest = replica.readLeases.heard(this.reads, heartbeat, replica.isStopping);
     this.#flush(reply);

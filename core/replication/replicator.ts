@@ -9,7 +9,6 @@ import { EXTENDED_MS_MAX } from "../platform/own_time.ts";
 import type { Cancel } from "../platform/ports.ts";
 import { RunQueue } from "../overload/run_queue.ts";
 import { HEARTBEATS_PER_LEASE } from "../platform/timing.ts";
-import { inMicrotask } from "../platform/microtask.ts";
 import {
   awaitsReadLeases,
   type Change,
@@ -55,7 +54,17 @@ const FETCHING_MS_MAX = 60_000;
 /** The delay before changes to the in-sync sets are considered, so that events close in time are handled together. */
 const WAKE_MS = 5;
 
-interface ReplicatorParts extends Omit<LinkParts, "budget" | "roundTrips" | "compared" | "keyRead" | "wake"> {
+/** The parts that the replicator itself gives to its links. */
+type OwnLinkParts =
+  | "budget"
+  | "roundTrips"
+  | "compared"
+  | "keyRead"
+  | "wake"
+  | "confirmSoon"
+  | "isConfirmDue";
+
+interface ReplicatorParts extends Omit<LinkParts, OwnLinkParts> {
   readonly transferBytesPerSecond: number;
   readonly compareEveryMs: number;
   readonly isAlone?: boolean | undefined;
@@ -93,7 +102,7 @@ export class Replicator {
   /** How far the wall clock was ahead of the monotonic one at the last heartbeat. */
   #wallAheadMs: number | undefined;
   #cancelWake: Cancel | undefined;
-  #confirming = false;
+  #isConfirmDue = false;
   #proposing = false;
   #retiring = false;
   #stopped = false;
@@ -168,15 +177,17 @@ export class Replicator {
     );
   }
 
-  /** Sends a heartbeat for the replies that wait for confirmation. All replies of this turn share one. */
+  /** Has the followers confirm the replies that wait for it. Those of all slots in this turn share one heartbeat. */
   confirm(): void {
-    if (this.#confirming) return;
-    this.#confirming = true;
-    inMicrotask(() => {
-      this.#confirming = false;
-      for (const link of this.#links.values()) link.confirm();
-    });
+    if (this.#isConfirmDue) return;
+    this.#isConfirmDue = true;
+    this.parts.clock.afterTurn(this.#confirmNow);
   }
+
+  readonly #confirmNow = (): void => {
+    this.#isConfirmDue = false;
+    for (const link of this.#links.values()) link.confirm();
+  };
 
   stop(): void {
     this.#stopped = true;
@@ -253,6 +264,8 @@ export class Replicator {
         compared,
         keyRead: (slot, name) => this.#keysRead.emit(slot, name),
         wake: () => this.#wake(),
+        confirmSoon: () => this.confirm(),
+        isConfirmDue: () => this.#isConfirmDue,
       },
       to,
       address,

@@ -56,7 +56,7 @@ export interface OwnerParts extends AppenderParts, ReadGrantsParts {
  * - A write is decided on the last _appended_ state, under the write lock of its file. It commits when the whole
  *   effective in-sync set has fsynced it. Replies go out in LSN order.
  * - A read sees the committed state, under the read lock of its file. It needs proof that the slot had no later owner
- *   at some moment after the read arrived: a lease from every in-sync follower, or else their confirmation.
+ *   at some moment after the read arrived: the confirmation of every in-sync follower, or a trusted lease from each.
  * - A reply without a record waits for the record that it was decided on, and needs the same proof.
  * - One (node, incarnation) appends in an epoch. Every record carries the epoch, and the first one starts it.
  */
@@ -162,8 +162,8 @@ export class SlotOwner implements Owner {
     return this.election.outrun(follower, epoch, lsn);
   }
 
-  get awaitedMs(): number {
-    return this.#confirmations.awaitedMs;
+  get asks(): number {
+    return this.#confirmations.asks;
   }
 
   /**
@@ -172,6 +172,11 @@ export class SlotOwner implements Owner {
    */
   get canServe(): boolean {
     return this.#state === "serving" && this.#lease.isInTouch();
+  }
+
+  /** Like {@link canServe}, for a caller that has read the monotonic clock in this turn. */
+  canServeAt(nowMs: number): boolean {
+    return this.#state === "serving" && this.#lease.isInTouch(nowMs);
   }
 
   /** Whether the owner serves, and holds a lease from every in-sync follower. */
@@ -218,6 +223,12 @@ export class SlotOwner implements Owner {
     if (this.#state === "starting") this.advance();
     if (this.#state === "serving" && this.#lease.isInTouch(nowMs)) this.servedMs = nowMs;
     this.#tryDeferred();
+  }
+
+  confirmedBy(follower: Progress, asks: number): void {
+    if (asks <= follower.confirmedAsks) return;
+    follower.confirmedAsks = asks;
+    this.#releaseConfirmed();
   }
 
   /** Notes that no former owner has a lease any more, so that the slot may be served at once. Its readers may. */
@@ -282,7 +293,7 @@ export class SlotOwner implements Owner {
     const message = `the write was in flight in epoch ${this.epoch}: ${why}`;
     if (!this.idle) this.appender.fail(0, new KvError("outcome-unknown", message, { slot: this.slot }));
     this.#waiting.release();
-    if (this.awaitedMs >= 0) this.#confirmations.fail(this.#unavailable());
+    this.#confirmations.fail(this.#unavailable());
   }
 
   /**
@@ -305,16 +316,14 @@ export class SlotOwner implements Owner {
   }
 
   /**
-   * Calls back once it is certain that the slot had no later owner at the time of this call. A lease shows that at once.
-   * Otherwise all in-sync followers must reply to a heartbeat that is sent after the call, which none does that has
-   * heard of a later owner. The asker fails if the owner closes, or a follower falls silent.
+   * Calls back once it is certain that the slot had no later owner at the time of this call. All in-sync followers must
+   * accept a heartbeat that is sent after the call, which none does that has heard of a later owner. A lease shows the
+   * same at once, where it is trusted. The asker fails if the owner closes, or a follower falls silent.
    */
   confirm(asker: Pick<Waiter, "failed">, answer: () => void): void {
     if (!this.mustConfirm) return answer();
-    if (!this.#lease.holds()) this.#parts.leases.lapses++;
-    // A lease reaches this far beyond the time of its heartbeat.
-    const beyondMs = this.#parts.clock.monotonicMs() + this.#lease.durationMs;
-    this.#confirmations.add({ beyondMs, asker, answer });
+    if (this.#lease.isTrusted) this.#parts.leases.lapses++;
+    this.#confirmations.add(asker, answer);
     this.#parts.confirm?.();
   }
 
@@ -652,9 +661,13 @@ export class SlotOwner implements Owner {
     return release !== undefined && this.defer(() => again(release(), waiter));
   }
 
+  #releaseConfirmed(): void {
+    if (this.#state === "serving") this.#confirmations.release(this.inSync.confirmedAsks());
+  }
+
   #tryDeferred(): void {
     if (this.#state !== "serving") return;
-    this.#confirmations.release(this.inSync.leaseUntilMs);
+    this.#releaseConfirmed();
     if (this.#waiting.length === 0 || this.held || this.#isHeldForBackup) return;
     if (this.canServe) this.#waiting.release();
   }

@@ -9,3 +9,8 @@ export const OLDEST_LEVEL = 9;
 export const LEVEL = 10;
 /** The level that a cluster reaches by itself, once all its nodes support it. */
 export const AUTOMATIC_LEVEL = 10;
+
+/** Whether an owner may confirm reads by brief heartbeats. A follower of 0.9 would take one for a whole heartbeat. */
+export function hasBriefHeartbeats({ level }: { readonly level: number }): boolean {
+  return level >= 10;
+}

@@ -1,7 +1,7 @@
 /** What the front end needs of the cluster. `router/` implements it, once for each user. */
 
 import type { Args } from "../keyspace/protocol/args.ts";
-import type { ArrivalTime, FollowerOutcome } from "../keyspace/redis/direct_path.ts";
+import type { ArrivalTime, DirectResult, FollowerOutcome } from "../keyspace/redis/direct_path.ts";
 import { CommandError, type Reply } from "../keyspace/protocol/reply.ts";
 import type { RowName } from "../keyspace/rows.ts";
 import type { TrackingBudget } from "./tracking/budget.ts";
@@ -138,7 +138,7 @@ export interface Lane {
    * (nothing was done) or `UNKNOWN` (it may have been).
    *
    * @param unit from `newUnit`. The lane sets what differs between its attempts, and `tracking`, in copies.
-   * @param arrival lets it take the direct path, on which a read completes within this call
+   * @param arrival lets it take the direct path, on which a read that needs no confirmation completes within this call
    * @param split given for a unit with `isBundle`, and for no other
    */
   run(unit: RedisUnit, done: Done<Completion>, arrival?: Arrival, split?: Split): void;
@@ -157,10 +157,10 @@ export interface Lane {
   /** Whether the cluster is a replica of a Redis, according to the router's newest ring. */
   readonly isFollowing?: boolean;
   /**
-   * Tries to answer a read at once, at a node in this process. Returns undefined, having done nothing, if the caller
-   * must run it another way.
+   * Tries to run a read at once, at a node in this process. Returns undefined, having done nothing, if the caller must
+   * run it another way. Nothing else of this lane may be in flight until the result is confirmed.
    */
-  readDirectly?(unit: RedisUnit, moment: ArrivalTime): Completion | undefined;
+  readDirectly?(unit: RedisUnit, moment: ArrivalTime): DirectResult<Completion> | undefined;
   /**
    * Resolves when the blocked clients that this lane's last write can serve have been served, or returns undefined if
    * there are none. It is for reads that do not go through `run`. Nothing else of this lane may be in flight.

@@ -1,7 +1,7 @@
-/** Has a node of this process answer reads at once. See "The direct path" and "Reads at followers" in README.md. */
+/** Has a node of this process run reads at once. See "The direct path" and "Reads at followers" in README.md. */
 
 import { type Flagged, mayWrite } from "../keyspace/redis/command.ts";
-import type { ArrivalTime, ForwardReason } from "../keyspace/redis/direct_path.ts";
+import type { ArrivalTime, DirectResult, ForwardReason } from "../keyspace/redis/direct_path.ts";
 import { commandNamed } from "../keyspace/redis/table.ts";
 import { firstKeyOf } from "../keyspace/redis/unit.ts";
 import { KEY_MISS } from "../keyspace/lookups.ts";
@@ -10,6 +10,7 @@ import type { Holds } from "./blocking/holds.ts";
 import type { LaneQueue } from "./lane_queue.ts";
 import type { PendingUnit, UnsentRead } from "./pending_unit.ts";
 import type { KeyspaceEvents } from "./pubsub/keyspace_events.ts";
+import type { UnconfirmedReads } from "./unconfirmed_reads.ts";
 import type { Upstreams } from "./upstreams.ts";
 import type { Completion, RedisUnit } from "../../proto/gen/kv/v1/redis.ts";
 
@@ -29,12 +30,13 @@ export class DirectReads {
   constructor(
     private readonly upstreams: Upstreams,
     private readonly holds: Holds,
+    private readonly unconfirmed: UnconfirmedReads,
     private readonly options: DirectReadOptions,
   ) {}
 
-  /** Answers the lane's next unit at once. Otherwise it does nothing, and returns why the unit must be queued. */
-  read(lane: LaneQueue, content: RedisUnit, moment: ArrivalTime): Completion | ForwardReason {
-    return lane.units.length > 0 ? "order" : this.#run(lane, content, moment);
+  /** Runs the lane's next unit at once. Otherwise it does nothing, and returns why the unit must be queued. */
+  read(lane: LaneQueue, content: RedisUnit, moment: ArrivalTime): DirectResult<Completion> | ForwardReason {
+    return this.unconfirmed.admits(lane) ? this.#run(lane, content, moment) : "order";
   }
 
   /** Notes why a unit is queued, for its second try and for the statistics. */
@@ -55,15 +57,15 @@ export class DirectReads {
       if (unsent?.reason !== "order") return;
       const moment = { nowMs: this.options.clock.monotonicMs() };
       const result = this.#run(lane, unit.content, moment);
-      if (typeof result === "string") {
-        unsent.reason = result;
+      if (typeof result === "string" || result.confirm !== undefined) {
+        unsent.reason = typeof result === "string" ? result : "no_lease";
         // The node has worked enough for this turn. Forwarding would cost it almost as much as the read, and the owner more.
         if (result === "order") unit.notBeforeMs ||= moment.nowMs + NEXT_TURN_MS;
         return;
       }
       lane.progressMs = lane.completedMs = moment.nowMs;
       unit.withdraw();
-      unsent.done(result);
+      unsent.done(result.value);
     }
   }
 
@@ -78,7 +80,7 @@ export class DirectReads {
     }
   }
 
-  #run(lane: LaneQueue, content: RedisUnit, moment: ArrivalTime): Completion | ForwardReason {
+  #run(lane: LaneQueue, content: RedisUnit, moment: ArrivalTime): DirectResult<Completion> | ForwardReason {
     const { upstreams, holds } = this;
     if (content.watched.length > 0 || content.replay) return "command";
     let mayFollow = this.options.readsAtFollowers;
@@ -102,7 +104,9 @@ export class DirectReads {
     const result = node.direct?.read(slot, content, moment, true) ?? "order";
     if (typeof result === "string") return result;
     // SUBSCRIBE waits only for the owners, so a follower may not know yet that somebody wants to hear of a miss.
-    if (result.misses !== undefined && this.options.keyspaceEvents.letters.includes(KEY_MISS)) return "other";
+    if (result.value.misses !== undefined && this.options.keyspaceEvents.letters.includes(KEY_MISS)) {
+      return "other";
+    }
     if (node !== owner) lane.listener?.triedFollower?.("local", commandsIn(content));
     return result;
   }

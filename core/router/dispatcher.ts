@@ -126,14 +126,26 @@ export class Dispatcher implements BatchesListener {
    * @param arrival without it, the unit never takes the direct path
    */
   add(lane: LaneQueue, unit: PendingUnit, arrival?: Arrival): void {
-    if (this.#isClosed) return unit.finish(tryAgain("the front end is stopping"));
-    unit.queuedMs = arrival?.nowMs ?? this.ports.clock.recentMs();
+    if (!this.admit(lane, unit, arrival)) return;
     const isOrderedWrite = lane.order === "strict" && unit.writes && this.upstreams.slotCount !== 1;
     if (isOrderedWrite && unit.routingKeys.length === 0) unit.home = keylessSlotOf(unit);
-    if (lane.units.push(unit) === 1) this.#active.add(lane);
-    this.#cancelSweep ??= this.ports.clock.every(SWEEP_PERIOD_MS, this.#sweep);
     if (arrival === undefined || !this.#runDirectly(lane, unit, arrival)) this.#wake(lane);
     if (++this.#added === EARLY_FLUSH_UNITS) inMicrotask(this.#flush);
+  }
+
+  /**
+   * Appends a unit to its lane, where it can time out, but does not send it. If the router has closed, it fails the unit
+   * instead, and returns false.
+   */
+  admit(lane: LaneQueue, unit: PendingUnit, arrival: Arrival | undefined): boolean {
+    if (this.#isClosed) {
+      unit.finish(tryAgain("the front end is stopping"));
+      return false;
+    }
+    unit.queuedMs = arrival?.nowMs ?? this.ports.clock.recentMs();
+    if (lane.units.push(unit) === 1) this.#active.add(lane);
+    this.#cancelSweep ??= this.ports.clock.every(SWEEP_PERIOD_MS, this.#sweep);
+    return true;
   }
 
   /**

@@ -9,12 +9,23 @@ import { CarriedReads } from "./carried_reads.ts";
 import type { PendingUnit } from "./pending_unit.ts";
 import type { Order } from "./order.ts";
 import { ShardStreak } from "./shard_streak.ts";
+import type { Completion } from "../../proto/gen/kv/v1/redis.ts";
 
 /**
  * The factor by which the timeout is longer for a long unit, and for those behind it in its connection or on its keys.
  * Under overload it applies to all units.
  */
 const LONG_TIMEOUTS = 6;
+
+/** A direct read that has run, and whose reply waits for its confirmation, or for that of a read before it. */
+export interface UnconfirmedRead {
+  readonly unit: PendingUnit;
+  readonly completion: Completion;
+  /** The size of the reply. */
+  readonly bytes: number;
+  readonly done: (completion: Completion) => void;
+  isConfirmed: boolean;
+}
 
 /**
  * The queue of one connection's unfinished units. In strict order a unit takes effect only after all before it have, or
@@ -23,6 +34,8 @@ const LONG_TIMEOUTS = 6;
 export class LaneQueue {
   /** The units in the order in which the client has sent them. Finished ones stay until the dispatcher's next pass. */
   units: PendingUnit[] = [];
+  /** The direct reads whose replies wait, in order. They come before all other unfinished units. */
+  readonly unconfirmed: UnconfirmedRead[] = [];
   /**
    * When the lane's oldest unit last made progress: it completed, came closer to being sent or run, or was reported as
    * running by its owner. That counts as progress for the units behind it too.

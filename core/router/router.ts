@@ -3,7 +3,7 @@
 import type { ClientOptions } from "../client/api.ts";
 import type { Args } from "../keyspace/protocol/args.ts";
 import { canBlock } from "../keyspace/redis/command.ts";
-import type { ArrivalTime } from "../keyspace/redis/direct_path.ts";
+import type { ArrivalTime, DirectResult } from "../keyspace/redis/direct_path.ts";
 import { CommandError } from "../keyspace/protocol/reply.ts";
 import { commandNamed } from "../keyspace/redis/table.ts";
 import {
@@ -45,6 +45,7 @@ import { type OnResult, PendingUnit } from "./pending_unit.ts";
 import { KeyspaceEvents } from "./pubsub/keyspace_events.ts";
 import type { LaneQueue } from "./lane_queue.ts";
 import { lostCommandsOf } from "./lost_commands.ts";
+import { UnconfirmedReads } from "./unconfirmed_reads.ts";
 import type { Request, Response } from "./upstream.ts";
 import { Upstreams } from "./upstreams.ts";
 import type { Order } from "./order.ts";
@@ -96,6 +97,7 @@ class Router implements Backend {
   readonly routes: Routes;
   readonly dispatcher: Dispatcher;
   readonly directReads: DirectReads;
+  readonly unconfirmed: UnconfirmedReads;
   readonly holds: Holds;
   readonly blocking: Blocking;
   readonly subscriptions: Subscriptions;
@@ -118,7 +120,8 @@ class Router implements Backend {
       on: (key) => this.blocking.waitersOf(key),
       isDeferred: (key) => this.blocking.isDeferred(key),
     });
-    this.directReads = new DirectReads(this.upstreams, this.holds, {
+    this.unconfirmed = new UnconfirmedReads(clock);
+    this.directReads = new DirectReads(this.upstreams, this.holds, this.unconfirmed, {
       clock,
       keyspaceEvents,
       readsAtFollowers,
@@ -307,10 +310,15 @@ class RouterLane implements Lane {
       if (commits > 1) return this.#submitAcrossShards(content, done, split!, commits);
       this.#noteShard(content);
     }
-    const { directReads, dispatcher } = this.router;
+    const { directReads, dispatcher, unconfirmed } = this.router;
     const result = arrival && directReads.read(this.#queue, content, arrival);
-    if (typeof result === "object") return done(result);
+    const hasRun = typeof result === "object";
+    if (hasRun && result.confirm === undefined && this.#queue.units.length === 0) return done(result.value);
     const unit = this.#pendingOf(content, done, split);
+    if (hasRun) {
+      if (dispatcher.admit(this.#queue, unit, arrival)) unconfirmed.add(this.#queue, unit, result, done);
+      return;
+    }
     if (result !== undefined) directReads.queued(unit, result, done);
     dispatcher.add(this.#queue, unit, arrival);
   }
@@ -333,7 +341,7 @@ class RouterLane implements Lane {
     if (key !== "") this.#queue.streak.note(this.router.upstreams.slotOf(key)!);
   }
 
-  readDirectly(content: RedisUnit, moment: ArrivalTime): Completion | undefined {
+  readDirectly(content: RedisUnit, moment: ArrivalTime): DirectResult<Completion> | undefined {
     const result = this.router.directReads.read(this.#queue, content, moment);
     return typeof result === "string" ? undefined : result;
   }
@@ -393,6 +401,13 @@ class RouterLane implements Lane {
     const { upstreams, dispatcher, holds, clock } = this.router;
     const moment = { nowMs: clock.monotonicMs() };
     let lane: LaneQueue | undefined;
+    const queue = (content: RedisUnit) => {
+      const unit = new PendingUnit(content, take);
+      unit.stay = true;
+      // The keys are one command, and need no order among themselves.
+      lane ??= dispatcher.newLaneQueue("keys");
+      dispatcher.add(lane, unit);
+    };
     for (const key of keys) {
       const content = newUnit([], db);
       content.watched = [{ db, key: bytesFromBinary(key), position: 0 }];
@@ -401,15 +416,9 @@ class RouterLane implements Lane {
         ? undefined
         : upstreams.ownerOf(slot)?.direct;
       const result = direct?.positions(slot!, content, moment);
-      if (result !== undefined) {
-        take(result);
-        continue;
-      }
-      const unit = new PendingUnit(content, take);
-      unit.stay = true;
-      // The keys are one command, and need no order among themselves.
-      lane ??= dispatcher.newLaneQueue("keys");
-      dispatcher.add(lane, unit);
+      if (result === undefined) queue(content);
+      else if (result.confirm === undefined) take(result.value);
+      else result.confirm((error) => error === undefined ? take(result.value) : queue(content));
     }
   }
 

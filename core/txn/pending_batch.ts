@@ -8,12 +8,14 @@ import type { Caller } from "../platform/ports.ts";
 import { UNSERVED_WAIT_MS } from "../platform/timing.ts";
 import type { TextSet } from "../platform/text_map.ts";
 import type { Stamp } from "../replication/appender.ts";
+import { confirmAll } from "../replication/confirmations.ts";
 import type { Waiter } from "../replication/write.ts";
 import { asKvError, errorFromDetail, errorToDetail } from "../rpc/errors.ts";
 import { mix } from "../storage/entries/sessions.ts";
 import { Outcome } from "../storage/log/record.ts";
 import { fnv1a32Binary } from "../ring/keys.ts";
 import type { Claim, KeyAccess } from "./access.ts";
+import type { Cell } from "./execution/cell.ts";
 import { readReply, writeOverflow } from "./execution/overflow.ts";
 import type { Batch, BatchWaiter, RunnableUnit } from "./batch.ts";
 import type { StagingHolders } from "./staged/holders.ts";
@@ -467,10 +469,7 @@ export class PendingBatch implements Waiting {
         run.messages.send(this.parts.subscribers(), { slot: batch.slot, epoch: 0, lsn: 0 });
         this.#reply(outcome, run.results);
       };
-      owner.whenReadable(run.rows.pendingLsn, {
-        done: this.#validating(run, reply),
-        failed: (error) => this.fail(notDone(error)),
-      });
+      this.#whenProven(run, reply);
     }
     this.#peeker?.close();
     for (const claim of run.claims) access.holder.find(claim.slot)?.used(claim.rowName, nowMs);
@@ -494,15 +493,41 @@ export class PendingBatch implements Waiting {
   }
 
   /**
-   * Wraps `reply` so that the run's peeks are validated first. Call the result once the records that the run depends on
-   * have committed. The run takes effect at that moment, or in its own turn if there are none, and each peek must be
-   * known to be valid then or later. A run with nothing but peeks may also take effect earlier, at its preload.
+   * Replies for a run without a record, once the records that it depends on have committed. The owners whose rows it has
+   * read are then confirmed, and its other peeks validated, all at the same time.
    */
-  #validating({ peeked, claims, hasEffects, rows }: Run, reply: () => void): () => void {
-    if (peeked.length === 0) return reply;
-    if (claims.length === 0 && this.#peeker!.heldAtPreload(peeked)) return reply;
+  #whenProven(run: Run, reply: () => void): void {
+    const { owner, ownership } = this.parts;
+    const { peeked, rows: { pendingLsn } } = run;
+    const failed = (error: KvError) => this.fail(notDone(error));
+    if (peeked.length === 0) return owner.whenReadable(pendingLsn, { done: reply, failed });
+    const unproven = this.#unproven(run);
+    const current = unproven.length === peeked.length ? [] : peeked.filter(({ peek }) => peek!.isCurrent);
+    const owners = [...new Set([owner, ...current.map(({ slot }) => ownership.owners.get(slot)!)])];
+    const done = () => {
+      if (unproven.length === 0) return confirmAll(owners, { failed }, reply);
+      Promise.all([
+        new Promise<boolean>((resolve) => this.#peeker!.validate(unproven, resolve)),
+        new Promise<void>((resolve, failed) => confirmAll(owners, { failed }, resolve)),
+      ]).then(([isValid]) => isValid ? reply() : this.#beginAgain(), failed);
+    };
+    owner.appender.whenCommitted(pendingLsn, { done, failed });
+  }
+
+  /**
+   * Returns the run's peeks that must be validated once the records that it depends on have committed. The run takes
+   * effect at that moment, or in its own turn if there are none, and each peek must be known to be valid then or later.
+   * A run with nothing but peeks may also take effect earlier, at its preload.
+   */
+  #unproven({ peeked, claims, hasEffects, rows }: Run): readonly Cell[] {
+    if (peeked.length === 0) return peeked;
+    if (claims.length === 0 && this.#peeker!.heldAtPreload(peeked)) return [];
     const isDelayed = hasEffects || rows.pendingLsn > this.parts.owner.committedLsn;
-    const unproven = isDelayed ? peeked : peeked.filter(({ peek }) => !peek!.isCurrent);
+    return isDelayed ? peeked : peeked.filter(({ peek }) => !peek!.isCurrent);
+  }
+
+  /** Wraps `reply` so that these peeks are validated first. */
+  #validating(unproven: readonly Cell[], reply: () => void): () => void {
     if (unproven.length === 0) return reply;
     return () => this.#peeker!.validate(unproven, (isValid) => isValid ? reply() : this.#beginAgain());
   }
@@ -579,7 +604,7 @@ export class PendingBatch implements Waiting {
     const appendedMs = clock.recentMs();
     // The run itself is not kept until the commit.
     const { messages, results, isReadOnly } = run;
-    const answer = this.#validating(run, () => this.#reply(outcome, results));
+    const answer = this.#validating(this.#unproven(run), () => this.#reply(outcome, results));
     const done = () => {
       latency.committed(clock.recentMs() - appendedMs);
       messages.send(subscribers(), { slot: batch.slot, epoch: owner.epoch, lsn });

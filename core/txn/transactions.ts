@@ -16,7 +16,7 @@ import { StillLoading } from "../storage/cold_rows.ts";
 import type { Batch, BatchWaiter, RunnableUnit, Subscribers } from "./batch.ts";
 import type { Delegation } from "./delegation/grantor.ts";
 import { FollowedSlots } from "./direct/followed_slots.ts";
-import { DirectReader } from "./direct/reader.ts";
+import { DirectReader, type DirectReply } from "./direct/reader.ts";
 import { HOLDERS_PER_SLOT } from "./staged/holders.ts";
 import { DEFERRED_MS, LargeQueue } from "./staged/queue.ts";
 import { Turns } from "./execution/slices.ts";
@@ -167,7 +167,7 @@ export class Transactions {
     unit: RunnableUnit,
     nowMs: number,
     mayFollow: boolean,
-  ): Uint8Array | ForwardReason {
+  ): DirectReply | ForwardReason {
     const followed = mayFollow ? this.#followed : undefined;
     const reader = this.#inUse(slot)?.readerFor(caller) ?? (followed && this.#followerFor(caller));
     return reader?.read(slot, unit, nowMs, followed) ?? "no_lease";

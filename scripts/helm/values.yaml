@@ -36,8 +36,9 @@ sentinelPort: 26379
 # Lets Sentinel clients read from replicas. All pods but the primary then call themselves replicas, so a client that
 # checks the role, such as StackExchange.Redis, can no longer write through the Service without Sentinel mode.
 announceReplicas: false
-# With followers, every pod serves reads from its own replica. See commands/manual/tasks/read-from-replicas.md.
-reads: leased
+# With leased, reads save a round trip, but rely on clocks. With followers, every pod also serves reads from its own
+# replica. See commands/manual/tasks/read-from-replicas.md.
+reads: confirmed
 # Tells clients such as Valkey GLIDE each pod's zone. It is the pod's label topology.kubernetes.io/zone, which Kubernetes
 # copies from the node from version 1.35 on. A pod without that label announces no zone.
 announceZones: false

@@ -37,6 +37,10 @@ await drive("bench", {
     about: "what reads at followers gain and cost on three machines, beside a Redis primary",
     run: () => import("./reads.ts"),
   },
+  confirmations: {
+    about: "what confirmed reads cost on three machines, beside leased ones",
+    run: () => import("./confirmations.ts"),
+  },
   growth: {
     about: "what ten times the keys, members, bytes or connections cost",
     run: () => import("./growth.ts"),

@@ -6,12 +6,12 @@ import { forwardedReads, localReads } from "../e2e/harness/local_reads.ts";
 import { enterNetwork } from "../e2e/harness/network.ts";
 import { type Peer, Peers } from "../e2e/harness/peers.ts";
 import { TempDirectory } from "../e2e/harness/process.ts";
-import { run } from "../e2e/harness/system.ts";
 import { integer, positive, subset } from "../runner/flags.ts";
 import { isAvailable, lackOf, REFERENCE_REDIS } from "../runner/tools.ts";
 import { setUp } from "./binary.ts";
 import { Load } from "./pressure/load.ts";
 import { buildTools, Machine } from "./pressure/machine.ts";
+import { FILLING, LoadProgram, type LoadResult, resultOf, type Shape } from "./reads/load.ts";
 import { CpuQuota } from "./reads/quota.ts";
 import { hardware, markdownTable, rounded } from "./report.ts";
 import { reports, runServer } from "./stores/redis.ts";
@@ -24,18 +24,11 @@ const args = setUp({
 }, "It needs root, control groups and a C compiler.");
 if (!isAvailable("redis-8")) throw new Error(lackOf("redis-8"));
 
-const KEYS = 100_000;
 const CONNECTIONS_PER_MACHINE = 50;
 const WARM_UP_MS = 8000;
 /** Under the real quota, the compiler would need much longer. */
 const WARM_UP_SHARE = 0.5;
 const DISTANCE_MS = 1;
-
-interface Shape {
-  readonly connections: number;
-  readonly pipeline: number;
-  readonly writesPercent: number;
-}
 
 const ONE_CLIENT_GETS: Shape = { connections: 1, pipeline: 1, writesPercent: 0 };
 const RATES: Readonly<Record<string, Omit<Shape, "connections">>> = {
@@ -54,28 +47,16 @@ type Figures = Map<string, number>;
 const network = await enterNetwork();
 await using tools = await TempDirectory.make();
 buildTools(tools.path);
-run("cc", "-O2", "-o", `${tools.path}/load`, `${import.meta.dirname}/reads/load.c`);
+const program = new LoadProgram(tools.path);
 
 function addMachine(): Machine {
   return new Machine(network.addHost(`db${network.hosts.length}`), tools.path);
 }
 
-function startLoad({ machines, password }: Targets, shape: Shape, ms: number): Deno.ChildProcess {
-  const numbers = [ms, shape.connections, shape.pipeline, shape.writesPercent, KEYS].map(String);
-  const args = [...numbers, password, ...machines.map(({ address }) => address)];
-  return new Deno.Command(`${tools.path}/load`, { args, stdout: "piped", stderr: "piped" }).spawn();
-}
-
-async function load(
-  targets: Targets,
-  shape: Shape,
-  ms: number,
-): Promise<{ perSecond: number; medianUs: number }> {
-  const clients = startLoad(targets, shape, ms);
+async function load(targets: Targets, shape: Shape, ms: number): Promise<LoadResult> {
+  const clients = program.start(targets, shape, ms);
   using _quota = new CpuQuota([clients.pid], 1);
-  const { success, stdout, stderr } = await clients.output();
-  if (!success) throw new Error(new TextDecoder().decode(stderr));
-  return JSON.parse(new TextDecoder().decode(stdout));
+  return await resultOf(clients);
 }
 
 /** Returns the rate while each machine has this share of a core, and the percentage of it that each has used. */
@@ -96,7 +77,7 @@ function prefer({ machines }: Peers<Machine>): Disposable {
 }
 
 async function fill(targets: Targets): Promise<void> {
-  await load(targets, { connections: 8, pipeline: 64, writesPercent: 100 }, 0);
+  await load(targets, FILLING, 0);
 }
 
 /** Measures each of {@link RATES}. `after` returns a remark on the load that has just ended. */
@@ -163,7 +144,7 @@ async function measurePause(peers: Peers<Machine>): Promise<number> {
     const reader = plain ?? followers[attempt % 2]!;
     const target = { host: owner!.place.address, port: REDIS_PORT, password: peers.password };
     {
-      await using _reads = startLoad(targetsOf(peers, reader), ONE_CLIENT_GETS, 60_000);
+      await using _reads = program.start(targetsOf(peers, reader), ONE_CLIENT_GETS, 60_000);
       using _preference = prefer(peers);
       using writes = new Load(target, { connections: 1, pipeline: 1, timeoutMs: 10_000 });
       await sleep(1000);

@@ -247,6 +247,8 @@ const SMALL_PARTS_SHARE = 0.25;
 
 /** Of the seeds whose slots have followers, this share lets those serve reads. That is half of all seeds. */
 const FOLLOWERS_SHARE = 0.6;
+/** Of the other seeds, this share has `reads: leased`. The rest have the default, and may hide pauses from the clocks. */
+const LEASED_SHARE = 0.25;
 /** Of those runs, this share has nodes with other settings too. */
 const MIXED_READS_SHARE = 0.3;
 /** Data nodes and standbys together. */
@@ -381,7 +383,7 @@ function drawSharded(seed: SeededRandom, operations: number, faults: readonly Fa
     finalPowerLoss: random.chance(0.5),
   };
   // New draws go last, so that existing seeds keep the rest of their plans.
-  const atOwners = random.pick(["leased", "confirmed"] as const);
+  const atOwners = random.chance(LEASED_SHARE) ? "leased" : defaultConfig().reads;
   const hasFollowers = shape.config.copies > 1 && shape.dataNodes + shape.standbys > 1;
   const reads = hasFollowers && seed.fork("followers").chance(FOLLOWERS_SHARE) ? "followers" : atOwners;
   const transactions = drawTransactions(random.fork("transactions"), profile);

@@ -3,8 +3,9 @@
  * snapshot of one moment.
  */
 
+import { readDirectly } from "./direct.ts";
 import type { CommandContext } from "../command.ts";
-import { type ClientSession, Encoded, type SessionCommand } from "../session.ts";
+import { type ClientSession, Encoded, type Outcome, type SessionCommand } from "../session.ts";
 import { atEveryOwner, type SlotCursor } from "../../client/owners.ts";
 import type { Args } from "../../keyspace/protocol/args.ts";
 import { KeyCursors, POSITIONS } from "../../keyspace/redis/cursors.ts";
@@ -202,25 +203,21 @@ export async function keyspaceInfo(context: CommandContext): Promise<Record<stri
 }
 
 /**
- * Runs the call on the direct path, if the owner of a single slot is in this process and can reply at once. It serves
- * only admins: another user may have the right to count keys that it cannot read, which the direct path does not know.
+ * Runs the call on the direct path if it can, and otherwise by `askOwners`. That path serves only admins: another user
+ * may have the right to count keys that it cannot read, which the direct path does not know.
  */
-function directly({ account, lane, db, protocol, world }: ClientSession, args: Args): Encoded | undefined {
-  if (!account.isAdmin) return undefined;
+function directly(session: ClientSession, args: Args, askOwners: () => Outcome): Outcome {
+  const { account, db, protocol } = session;
+  if (!account.isAdmin) return askOwners();
   const unit = { ...newUnit([args], db, protocol), isNoTouch: true };
-  const completion = lane.readDirectly?.(unit, { nowMs: world.clock.monotonicMs() });
-  return completion && new Encoded(completion.replies[0]!);
+  return readDirectly(session, unit, askOwners) ?? askOwners();
 }
 
-/**
- * Runs a SCAN with a small COUNT at once, at an owner in this process, or returns undefined if it cannot. That way
- * looks each key up a second time, so it pays only for a few keys.
- */
-function shortScan(session: ClientSession, args: Args): Encoded | undefined {
+/** Runs a SCAN. Only one with a small COUNT tries the direct path, which looks each key up a second time. */
+function anyScan(session: ClientSession, args: Args): Outcome {
   parseCursor(args[1]!);
-  return parseScanOptions(args.slice(2), true).count <= DIRECT_SCAN_KEYS
-    ? directly(session, args)
-    : undefined;
+  const isShort = parseScanOptions(args.slice(2), true).count <= DIRECT_SCAN_KEYS;
+  return isShort ? directly(session, args, () => scan(session, args)) : scan(session, args);
 }
 
 /**
@@ -234,15 +231,15 @@ function afterWaiters(read: SessionCommand["run"]): SessionCommand["run"] {
 export const DATABASE_COMMANDS: readonly SessionCommand[] = [
   {
     ...DATABASE_SPECS.scan,
-    run: afterWaiters((session, args) => shortScan(session, args) ?? scan(session, args)),
+    run: afterWaiters(anyScan),
   },
   { ...DATABASE_SPECS.keys, run: afterWaiters(keys) },
   {
     ...DATABASE_SPECS.randomkey,
-    run: afterWaiters((session, args) => directly(session, args) ?? randomkey(session)),
+    run: afterWaiters((session, args) => directly(session, args, () => randomkey(session))),
   },
   {
     ...DATABASE_SPECS.dbsize,
-    run: afterWaiters((session, args) => directly(session, args) ?? dbsize(session)),
+    run: afterWaiters((session, args) => directly(session, args, () => dbsize(session))),
   },
 ];

@@ -1,6 +1,7 @@
 /** FT.SEARCH, FT.AGGREGATE and FT.INFO outside a transaction or script, and FT.CURSOR. */
 
 import { timeoutOf } from "./databases.ts";
+import { readDirectly } from "./direct.ts";
 import { withSubcommands } from "./subcommands.ts";
 import { type ClientSession, Encoded, type Outcome, type SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/protocol/args.ts";
@@ -32,16 +33,15 @@ export class DirectSearches {
 
   /**
    * Tries to run the search at once, and returns its reply. That works only in a single-slot cluster whose owner is in
-   * this process; otherwise the result is undefined.
+   * this process; otherwise the result is undefined. `askOwners` replaces a reply that is not confirmed.
    */
-  attempt(session: ClientSession, args: Args): Encoded | undefined {
+  attempt(session: ClientSession, args: Args, askOwners: () => Outcome): Outcome | undefined {
     if (args[1] === this.#name && this.#skips-- > 0) return undefined;
-    const nowMs = session.world.clock.monotonicMs();
     const unit = session.unitOf([args]);
     unit.searchDefaults = session.searchDefaults;
-    const completion = session.lane.readDirectly?.(unit, { nowMs });
-    if (completion !== undefined || args[1] !== this.#name) this.#nextSkips = SKIPPED_SEARCHES.first;
-    if (completion !== undefined) return new Encoded(completion.replies[0]!);
+    const reply = readDirectly(session, unit, askOwners);
+    if (reply !== undefined || args[1] !== this.#name) this.#nextSkips = SKIPPED_SEARCHES.first;
+    if (reply !== undefined) return reply;
     this.#name = args[1]!;
     this.#skips = this.#nextSkips;
     this.#nextSkips = Math.min(2 * this.#skips, SKIPPED_SEARCHES.most);
@@ -52,9 +52,8 @@ export class DirectSearches {
 function query(session: ClientSession, args: Args, kind: QueryKind): Outcome {
   // The direct path runs a unit, which cannot keep a cursor.
   const mayHaveCursor = kind === "aggregate" && args.some((word) => /^withcursor$/i.test(word));
-  const direct = mayHaveCursor ? undefined : session.shared(DirectSearches).attempt(session, args);
-  if (direct !== undefined) return direct;
-  return askOwners(session, args, kind);
+  const ask = () => askOwners(session, args, kind);
+  return mayHaveCursor ? ask() : session.shared(DirectSearches).attempt(session, args, ask) ?? ask();
 }
 
 async function askOwners(session: ClientSession, args: Args, kind: QueryKind): Promise<Encoded> {

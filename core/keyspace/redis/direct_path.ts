@@ -1,5 +1,6 @@
 /** How a front end has a node of its own process run units as they are parsed. See `core/router/README.md`. */
 
+import type { KvError } from "../../platform/errors.ts";
 import type { Completion, RedisBatch, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
 
 /**
@@ -37,6 +38,16 @@ export type ForwardReason = typeof FORWARD_REASONS[number];
 /** What has become of a read of a slot that another node owns, under the setting `reads: followers`. */
 export type FollowerOutcome = "local" | ForwardReason;
 
+/** What a direct read has found. */
+export interface DirectResult<T> {
+  readonly value: T;
+  /**
+   * Undefined if the value may be shown at once. Otherwise the caller must call this in the same turn, and wait for
+   * `done`: without an error, the owners have confirmed that the value was the latest. With one, it must be dropped.
+   */
+  readonly confirm: ((done: (error?: KvError) => void) => void) | undefined;
+}
+
 /**
  * A write batch to which a front end can still add units, each of which the node in its process runs at once. The
  * replies come as for any other batch.
@@ -70,12 +81,16 @@ export abstract class DirectPath {
     unit: RedisUnit,
     moment: ArrivalTime,
     mayFollow: boolean,
-  ): Completion | ForwardReason;
+  ): DirectResult<Completion> | ForwardReason;
   /**
    * Runs the unit of a WATCH at once, and returns the log positions of its keys as an encoded `KeyPositions`. Returns
    * undefined where {@link read} would do nothing, and at a follower.
    */
-  abstract positions(slot: number, unit: RedisUnit, moment: ArrivalTime): Uint8Array | undefined;
+  abstract positions(
+    slot: number,
+    unit: RedisUnit,
+    moment: ArrivalTime,
+  ): DirectResult<Uint8Array> | undefined;
   /** Starts a write batch as the request with this ID. Returns it, or undefined if it takes no further units. */
   abstract open(id: number, batch: RedisBatch, moment: ArrivalTime): OpenBatch<RedisUnit> | undefined;
 }

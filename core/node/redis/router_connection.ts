@@ -3,6 +3,7 @@
 import {
   type ArrivalTime,
   DirectPath,
+  type DirectResult,
   type ForwardReason,
   type OpenBatch,
 } from "../../keyspace/redis/direct_path.ts";
@@ -16,6 +17,7 @@ import { inMicrotask } from "../../platform/microtask.ts";
 import { readName } from "../../platform/names.ts";
 import { checkDatabase } from "../../platform/spaces.ts";
 import { distinct } from "../../platform/text_map.ts";
+import { confirmAll } from "../../replication/confirmations.ts";
 import { NO_IDENTITY, type WriteIdentity } from "../../replication/write.ts";
 import { checkSlots } from "../../ring/keys.ts";
 import { asKvError, errorToDetail } from "../../rpc/errors.ts";
@@ -150,13 +152,13 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
     message: RedisUnit,
     moment: ArrivalTime,
     mayFollow: boolean,
-  ): Completion | ForwardReason {
+  ): DirectResult<Completion> | ForwardReason {
     const unit = new DirectRead(message, this.parts.runningTimes);
     const result = this.#read(slot, unit, moment, mayFollow);
-    return typeof result === "string" ? result : unit.completion!;
+    return typeof result === "string" ? result : { value: unit.completion!, confirm: result.confirm };
   }
 
-  positions(slot: number, message: RedisUnit, moment: ArrivalTime): Uint8Array | undefined {
+  positions(slot: number, message: RedisUnit, moment: ArrivalTime): DirectResult<Uint8Array> | undefined {
     const result = this.#read(slot, new RunnableRedisUnit(message), moment, false);
     return typeof result === "string" ? undefined : result;
   }
@@ -166,13 +168,23 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
     unit: RunnableRedisUnit,
     moment: ArrivalTime,
     mayFollow: boolean,
-  ): Uint8Array | ForwardReason {
-    const { transactions, metrics } = this.parts;
+  ): DirectResult<Uint8Array> | ForwardReason {
+    const { transactions, metrics, clock } = this.parts;
     const startMs = moment.nowMs;
     const result = transactions.read(slot, this.caller, unit, startMs, mayFollow);
     this.#workedSince(moment);
-    if (typeof result !== "string") metrics.addRedis("read", undefined, startMs, moment.nowMs, unit.bundled);
-    return result;
+    if (typeof result === "string") return result;
+    const { reply: value, unconfirmed } = result;
+    if (unconfirmed === undefined) {
+      metrics.addRedis("read", undefined, startMs, moment.nowMs, unit.bundled);
+      return { value, confirm: undefined };
+    }
+    const confirm = (done: (error?: KvError) => void) =>
+      confirmAll(unconfirmed, { failed: done }, () => {
+        metrics.addRedis("read", undefined, startMs, clock.recentMs(), unit.bundled);
+        done();
+      });
+    return { value, confirm };
   }
 
   open(id: number, request: RedisBatch, moment: ArrivalTime): OpenBatch<RedisUnit> | undefined {

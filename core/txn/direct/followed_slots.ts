@@ -5,9 +5,14 @@ import { type Row, rowName } from "../../keyspace/rows.ts";
 import { dueTimeOf } from "../../keyspace/tree/timers.ts";
 import type { ReadLeases } from "../../replication/read_lease.ts";
 import type { PackedKey } from "../../storage/packed_key.ts";
-import type { ClockReadings } from "../execution/peeker.ts";
 import { isWhole, type NodeParts } from "../slot.ts";
 import { GrantedNames } from "./granted_names.ts";
+
+/** A reading of the monotonic clock and the wall clock, made after the request had arrived. */
+export interface ClockReadings {
+  nowMs: number;
+  wallMs: number;
+}
 
 export interface FollowedParts extends Pick<NodeParts, "engine" | "config" | "ownership"> {
   readonly readLeases: Pick<ReadLeases, "want" | "whyNot" | "clockLeadMs" | "noteRead">;

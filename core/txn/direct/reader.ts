@@ -5,6 +5,7 @@ import type { ForwardReason } from "../../keyspace/redis/direct_path.ts";
 import { isSteps, type Steps } from "../../keyspace/steps.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Caller } from "../../platform/ports.ts";
+import type { Confirmer } from "../../replication/confirmations.ts";
 import type { Ring } from "../../ring/ring.ts";
 import { StillLoading } from "../../storage/cold_rows.ts";
 import type { RunnableUnit } from "../batch.ts";
@@ -16,6 +17,13 @@ import { DirectRows, giveUp, type OwnedSlot } from "./rows.ts";
 
 /** Stands in for the owner in the limits of a read at a follower. These fields matter only to writes. */
 const NO_OWNER = { slot: 0, followerShortage: undefined, memoryShare: 0 };
+
+/** The result of a direct read. */
+export interface DirectReply {
+  readonly reply: Uint8Array;
+  /** The owners that must be confirmed before anybody sees the reply; undefined if leases vouch for all of it. */
+  readonly unconfirmed: readonly Confirmer[] | undefined;
+}
 
 /**
  * Runs short reads without a batch, for one user under one ring. It keeps no state from one read to the next.
@@ -76,7 +84,7 @@ export class DirectReader {
   }
 
   /**
-   * Runs a read, and returns its result. If the read cannot be answered at once, it does nothing, and returns
+   * Runs a read, and returns its result. If the read cannot run at once, it does nothing, and returns
    * the reason.
    *
    * @param nowMs by the monotonic clock, read after the unit had arrived
@@ -87,11 +95,11 @@ export class DirectReader {
     unit: RunnableUnit,
     nowMs: number,
     followed: FollowedSlots | undefined,
-  ): Uint8Array | ForwardReason {
+  ): DirectReply | ForwardReason {
     const { clock, engine } = this.parts;
     const owner = this.home?.parts.owner;
     const wallMs = clock.wallMs();
-    if (owner !== undefined && !owner.mayReadAt(nowMs, wallMs)) return "no_lease";
+    if (owner !== undefined && !owner.canServeAt(nowMs)) return "no_lease";
     this.#rows.beginUnit(nowMs, wallMs, unit.onlyInspects?.() !== true, followed);
     const reason = owner === undefined ? this.#rows.whyNotFollowed(slot) : undefined;
     if (reason !== undefined) return reason;
@@ -103,7 +111,7 @@ export class DirectReader {
       const result = unit.run(this.#context, this.caller);
       const reply = isSteps(result) ? this.#finish(result) : result;
       const fits = reply.length <= this.#replyBytesMax && this.#memory.admitsReply(reply.length, 0);
-      return fits ? reply : "other";
+      return fits ? { reply, unconfirmed: this.#rows.unconfirmed } : "other";
     } catch (error) {
       // The read goes in a batch instead, where it gets its refusal or the rows that it lacks.
       const isUnreadable = error instanceof StillLoading ||

@@ -1,10 +1,11 @@
-/** The committed rows of the slots that this node serves or follows, for a read that replies in its turn or not at all. */
+/** The committed rows of the slots that this node serves or follows, for a read that runs in its turn or not at all. */
 
 import { Abort, type ClockReading, type Context, type Databases } from "../../keyspace/context.ts";
 import type { ForwardReason } from "../../keyspace/redis/direct_path.ts";
 import { type KeyUse, rowName, RowType, Space } from "../../keyspace/rows.ts";
 import { SINGLE_SLOT } from "../../platform/limits.ts";
 import type { Caller } from "../../platform/ports.ts";
+import type { SlotOwner } from "../../replication/slot_owner.ts";
 import { slotOfHashed } from "../../ring/keys.ts";
 import type { Entry } from "../../storage/entries/entries.ts";
 import { type PackedKey, packedKey } from "../../storage/packed_key.ts";
@@ -13,10 +14,10 @@ import { readingOf } from "../delegation/grantor_clock.ts";
 import { checkRight, isValid } from "../execution/key_checks.ts";
 import { Overlay } from "../execution/overlay.ts";
 import { RunDatabases } from "../execution/run_databases.ts";
-import { type ClockReadings, isCurrent } from "../execution/peeker.ts";
+import { isCurrent } from "../execution/peeker.ts";
 import { isFileFree, type NodeParts, type SlotParts } from "../slot.ts";
 import { type FoundRow, type RowPart, UnitRows } from "../unit_rows.ts";
-import type { FollowedSlots } from "./followed_slots.ts";
+import type { ClockReadings, FollowedSlots } from "./followed_slots.ts";
 
 /** The exception that ends a direct read. One instance is shared, since it is thrown often and never shown. */
 const NEEDS_BATCH = new Abort("the read needs a batch");
@@ -47,7 +48,9 @@ export interface Reading extends Pick<Context, "limits" | "following" | "notify"
 export class DirectRows extends UnitRows {
   /** Why the current unit has given up, if it has. */
   reason: ForwardReason = "other";
-  /** The time of the current unit, read after it had arrived. The leases of all its slots must hold at this time. */
+  /** The owners whose slots the current unit has read without a lease that vouches for it; undefined if there are none. */
+  unconfirmed: SlotOwner[] | undefined;
+  /** The time of the current unit, read after it had arrived. The leases of all its slots are judged by it. */
   readonly #at: ClockReadings = { nowMs: Infinity, wallMs: Infinity };
   /** Whether the current unit counts as a use of its keys, for eviction. */
   #isUse = false;
@@ -75,7 +78,7 @@ export class DirectRows extends UnitRows {
     super(reader);
   }
 
-  /** Resets the state for the next unit. If there is a home slot, the caller has checked its lease at this time. */
+  /** Resets the state for the next unit. If there is a home slot, the caller has checked that it is served at this time. */
   beginUnit(nowMs: number, wallMs: number, isUse: boolean, followed: FollowedSlots | undefined): void {
     this.reason = "other";
     this.#followed = followed;
@@ -85,6 +88,14 @@ export class DirectRows extends UnitRows {
     this.#isUse = isUse;
     this.#key = undefined;
     this.#clocks = undefined;
+    this.unconfirmed = undefined;
+    if (this.home !== undefined) this.#relyOn(this.home.parts.owner);
+  }
+
+  #relyOn(owner: SlotOwner): void {
+    if (owner.mayReadAt(this.#at.nowMs, this.#at.wallMs)) return;
+    if (this.unconfirmed === undefined) this.unconfirmed = [owner];
+    else if (!this.unconfirmed.includes(owner)) this.unconfirmed.push(owner);
   }
 
   /** Returns why the current unit cannot read this slot as its follower, or undefined if it can. */
@@ -189,7 +200,10 @@ export class DirectRows extends UnitRows {
       if (!isSettled(home, space, key)) giveUp();
     } else if (slot === this.#leasedSlot || !parts.ownership.owners.has(slot)) {
       this.#checkFollowed(slot, space, packed);
-    } else if (!isCurrent(parts, rowName(space, key), slot, this.#at)) giveUp();
+    } else {
+      if (!isCurrent(parts, rowName(space, key), slot, this.#at.nowMs)) giveUp();
+      this.#relyOn(parts.ownership.owners.get(slot)!);
+    }
     if (this.#isUse) parts.engine.victims.touch(slot, space, packed);
     this.#key = key;
     this.#space = space;

@@ -76,7 +76,7 @@ export interface Peek {
   readonly lsn: number;
   /**
    * Whether this node had the key's latest committed state when the run read it. If the run takes effect in that same
-   * turn, the key's owner need not validate the peek.
+   * turn, the key's owner need not validate the peek, but only be confirmed.
    */
   readonly isCurrent: boolean;
   /** Whether the rows at the peek's log position can no longer be read. */

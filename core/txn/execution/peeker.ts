@@ -26,20 +26,11 @@ export interface Peeker {
  */
 export const SHORT_KEYS_MAX = 4096;
 
-/** A reading of the monotonic clock and the wall clock, made after the request had arrived. */
-export interface ClockReadings {
-  nowMs: number;
-  wallMs: number;
-}
-
-/** Whether this node has the latest committed state of the key, and may show it in this turn. */
-export function isCurrent(
-  parts: NodeParts,
-  key: RowName,
-  slot: number,
-  { nowMs, wallMs }: ClockReadings,
-): boolean {
+/**
+ * Whether this node serves the key's slot, and has its committed state. That is the latest state in this turn, if the
+ * slot's owner is confirmed afterwards.
+ */
+export function isCurrent(parts: NodeParts, key: RowName, slot: number, nowMs: number): boolean {
   const owner = parts.ownership.owners.get(slot);
-  return owner !== undefined && owner.mayReadAt(nowMs, wallMs) &&
-    parts.isHome(owner, key);
+  return owner !== undefined && owner.canServeAt(nowMs) && parts.isHome(owner, key);
 }

@@ -12,7 +12,7 @@ import { slotOfName } from "../delegation/names.ts";
 import { isWhole, type SlotParts } from "../slot.ts";
 import { FetchedKeys } from "./fetched_keys.ts";
 import { FetchedPeek, LocalPeek, ReplicaPeek } from "./peek.ts";
-import { type ClockReadings, isCurrent, type Peeker, SHORT_KEYS_MAX } from "../execution/peeker.ts";
+import { isCurrent, type Peeker, SHORT_KEYS_MAX } from "../execution/peeker.ts";
 import { PATIENCE_MS } from "./readers.ts";
 import type { Mark, PeekedKey } from "../../../proto/gen/kv/v1/txn.ts";
 
@@ -44,7 +44,8 @@ export class BatchPeeker implements Peeker {
   /** When the batch's peeks last made progress: they gave a reason for a further run, or waited for a reply. */
   activeMs = -Infinity;
   #attemptsLeft: number;
-  readonly #runAt: ClockReadings = { nowMs: Infinity, wallMs: Infinity };
+  /** When the current run began. */
+  #runMs = Infinity;
   /** Whether the keys of the batch's own slot are peeked at too, so that it need not wait for their commits. */
   readonly #includesOwn: boolean;
   #borrowed: TextSet | undefined;
@@ -165,8 +166,7 @@ export class BatchPeeker implements Peeker {
 
   /** Prepares for the batch's next run. Returns this peeker, or undefined if that run must not peek. */
   next(): this | undefined {
-    this.#runAt.nowMs = this.parts.clock.monotonicMs();
-    this.#runAt.wallMs = this.parts.clock.wallMs();
+    this.#runMs = this.parts.clock.monotonicMs();
     this.#isRunOutdated = this.#isClosed = false;
     if (this.#fetched !== undefined) this.#fetched.awaitedMs = undefined;
     return this.#attemptsLeft > 0 ? this : undefined;
@@ -176,7 +176,7 @@ export class BatchPeeker implements Peeker {
     const { parts } = this;
     const isOwn = slot === parts.owner.slot;
     if ((isOwn && !this.#includesOwn) || this.#borrowed?.has(key)) return undefined;
-    if (!this.isLong && isCurrent(parts, key, slot, this.#runAt)) return new LocalPeek(parts, slot, true);
+    if (!this.isLong && isCurrent(parts, key, slot, this.#runMs)) return new LocalPeek(parts, slot, true);
     if (isOwn || !this.#mayValidate(key, slot)) return undefined;
     if (parts.ownership.owners.has(slot)) return new LocalPeek(parts, slot, false);
     if (this.#hasReplica(slot)) return new ReplicaPeek(parts, slot, this.#fetched?.clocks.get(slot));
@@ -195,7 +195,7 @@ export class BatchPeeker implements Peeker {
       const slot = slotOfName(key, this.parts.config);
       if (
         this.#borrowed?.has(key) ||
-        (!this.#mayValidate(key, slot) && !isCurrent(this.parts, key, slot, this.#runAt))
+        (!this.#mayValidate(key, slot) && !isCurrent(this.parts, key, slot, this.#runMs))
       ) {
         return false;
       }

@@ -88,7 +88,7 @@ test guesses against a hash. `helm template` finds no Secrets.
 - --replica-announced
 - "no"
 {{- end }}
-{{- if ne $values.reads "leased" }}
+{{- if ne $values.reads "confirmed" }}
 - --reads={{ $values.reads }}
 {{- end }}
 {{- if $values.announceZones }}

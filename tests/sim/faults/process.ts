@@ -84,7 +84,7 @@ export const SEEN_PAUSES: readonly Fault[] = [
   },
 ];
 
-/** Only a quarter of the runs have `reads: confirmed`, so most of those should have hidden pauses. */
+/** Only the runs with the default, `reads: confirmed`, can have hidden pauses, so most of those should. */
 const HIDDEN_PAUSE_ODDS = { chance: 0.8, everyMs: 2000 };
 
 /** A hypervisor pauses the virtual machine, and neither of its clocks advances. */

@@ -555,7 +555,7 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
   {
     name: "confirmed reads skip the confirmation",
     file: "core/replication/owner_lease.ts",
-    find: 'this.#parts.reads !== "confirmed" && ',
+    find: "this.isTrusted && ",
     replace: "",
     why: "an owner whose clocks missed a pause replies after it was replaced",
     test: "tests/unit/node/reads_test.ts",

@@ -8,10 +8,9 @@ const STREAM = "node/redis/router_connection.ts";
 const STALE = "a deposed owner returns a stale value";
 const FORBIDDEN = "a user gets a key without the right to it";
 
-export const DIRECT_MUTANTS: readonly Mutant[] = mutantsOf("core", {
+const UNDER_LEASES = mutantsOf("core", {
   test: "tests/unit/router/direct_test.ts",
 }, [
-  ["direct: a read needs no lease", READER, "!owner.mayReadAt(nowMs, wallMs)", "!owner.canServe", STALE],
   [
     "direct: a read overtakes a write that has not committed",
     ROWS,
@@ -86,8 +85,8 @@ export const DIRECT_MUTANTS: readonly Mutant[] = mutantsOf("core", {
   [
     "direct: a read overtakes its connection",
     "router/direct_reads.ts",
-    "lane.units.length > 0 ?",
-    "false ?",
+    "this.unconfirmed.admits(lane) ?",
+    "true ?",
     "a client misses its own write",
   ],
   [
@@ -105,3 +104,42 @@ export const DIRECT_MUTANTS: readonly Mutant[] = mutantsOf("core", {
     "an expired key is returned",
   ],
 ]);
+
+const WAITING = "router/unconfirmed_reads.ts";
+const BRIEF = "replication/brief_heartbeats.ts";
+
+const CONFIRMED = mutantsOf("core", { test: "tests/unit/router/confirmed_reads_test.ts" }, [
+  [
+    "confirmed: a direct read is not",
+    ROWS,
+    "owner.mayReadAt(this.#at.nowMs, this.#at.wallMs)",
+    "true",
+    STALE,
+  ],
+  [
+    "confirmed: only a read's first slot is",
+    ROWS,
+    "this.#relyOn(parts.ownership.owners.get(slot)!);",
+    "",
+    STALE,
+  ],
+  [
+    "confirmed: a WATCH is not",
+    "router/router.ts",
+    "else if (result.confirm === undefined)",
+    "else if (true)",
+    "EXEC fails without a reason",
+  ],
+  ["confirmed: an answer covers later reads", BRIEF, "asks[i]!", "copy.owner.asks", STALE],
+  ["confirmed: a refusal confirms", BRIEF, "refusal >= 0", "false", STALE],
+  ["confirmed: a failure confirms", WAITING, "error !== undefined", "false", STALE],
+  [
+    "confirmed: waiting replies have no bound",
+    WAITING,
+    ">= REPLY_BYTES_MAX",
+    ">= Infinity",
+    "a pipeline fills the memory",
+  ],
+]);
+
+export const DIRECT_MUTANTS: readonly Mutant[] = [...UNDER_LEASES, ...CONFIRMED];

@@ -38,8 +38,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     [
       "no lease: any reply to a heartbeat confirms",
       "replication/confirmations.ts",
-      "leaseUntilMs > beyondMs",
-      "true",
+      "Math.min(confirmedAsks, this.asks)",
+      "this.asks",
       "a reply from before a failover confirms a later read",
     ],
   ]),
@@ -94,7 +94,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
       "",
       "one slow fsync causes a failover",
     ],
-    ["heartbeats: there is no bypass", LINK, "< BACKLOG_BYTES", "< Infinity", "large writes delay reads"],
+    ["heartbeats: there is no bypass", LINK, "< BACKLOG_BYTES)", "< Infinity)", "large writes delay reads"],
     [
       "heartbeats: the bypass ignores refusals",
       LINK,

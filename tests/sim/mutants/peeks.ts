@@ -13,13 +13,6 @@ const ROWS: Record<string, Row[]> = {
     "",
     "a read is stale or torn",
   ]],
-  "without a lease": [[
-    "a local peek needs no lease",
-    "execution/peeker.ts",
-    "owner.mayReadAt(nowMs, wallMs)",
-    "owner.canServe",
-    "a deposed owner is read",
-  ]],
   "confirmed reads": [[
     "a preloaded peek is not confirmed",
     "peeks/preload.ts",
@@ -28,9 +21,9 @@ const ROWS: Record<string, Row[]> = {
     "it relies on clocks",
   ], [
     "a local peek is not confirmed",
-    "execution/peeker.ts",
-    "owner.mayReadAt(nowMs, wallMs)",
-    "owner.hasLease",
+    "pending_batch.ts",
+    "unproven.length === peeked.length ?",
+    "true ?",
     "it relies on clocks",
   ], [
     "a validated peek is not confirmed",

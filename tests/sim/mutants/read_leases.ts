@@ -247,12 +247,12 @@ export const READ_LEASE_MUTANTS: readonly Mutant[] = [
     "",
     "a reader is never removed",
   ]),
-  ...found(OWNER, "grants no lease", [
-    "setting: an owner with reads: confirmed grants",
+  ...found(OWNER, "grants leases too", [
+    "setting: an owner with the default grants nothing",
     "read_grants.ts",
-    ' || this.parts.reads === "confirmed"',
-    "",
-    STALE,
+    "if (readRequest === undefined) return 0;",
+    'if (readRequest === undefined || this.parts.reads === "confirmed") return 0;',
+    "followers read only if all machines have the setting",
   ]),
   ...found(FOLLOWER, "only a node with", [
     "setting: every node asks",

@@ -11,14 +11,14 @@ Deno.test("long searches try the direct path ever more rarely, until a short one
   for (let i = 0; i < 400; i++) {
     const readDirectly = () => {
       tried.push(i);
-      return i === short ? { replies: [new Uint8Array(1)] } : undefined;
+      return i === short ? { value: { replies: [new Uint8Array(1)] } } : undefined;
     };
     const session = {
       world: { clock: { monotonicMs: () => 0 } },
       unitOf: () => ({}),
       lane: { readDirectly },
     };
-    searches.attempt(session as unknown as ClientSession, ["ft.search", "i", "*"]);
+    searches.attempt(session as unknown as ClientSession, ["ft.search", "i", "*"], () => null);
   }
   assertEquals(tried, [0, 9, 26, 59, 124, 253, short, 383, 392]);
 });

@@ -71,11 +71,17 @@ function unlogged(
   ];
 }
 
-/** Lets the owner's replies keep coming, but all to heartbeats from long ago. So it may have a successor. */
-function withholdConfirmations(owner: World["owners"][number]): void {
-  const renew = owner.leaseRenewed.bind(owner);
+/**
+ * Lets the owner's replies keep coming, but all to heartbeats from long ago. So it may have a successor. Returns a
+ * function that ends this.
+ */
+function withholdConfirmations(owner: World["owners"][number]): () => void {
+  const leaseRenewed = owner.leaseRenewed.bind(owner);
+  const confirmedBy = owner.confirmedBy.bind(owner);
   owner.inSync.voidLeases();
-  owner.leaseRenewed = (follower) => renew(follower, 0, 0);
+  owner.leaseRenewed = (follower) => leaseRenewed(follower, 0, 0);
+  owner.confirmedBy = (follower) => confirmedBy(follower, follower.confirmedAsks);
+  return () => Object.assign(owner, { leaseRenewed, confirmedBy });
 }
 
 for (const [layout, config] of Object.entries({ "one slot": { msn: 1 }, "many slots": {} })) {
@@ -133,15 +139,13 @@ Deno.test("late followers: the definitions of the indexes are confirmed", async 
 Deno.test("late followers: a cut of many slots waits for its confirmation, even for over a second", async () => {
   const { stage, run, owners } = await masterless({});
   const { clients, rings } = stage.cluster;
-  const owner = owners[0]!;
-  const renew = owner.leaseRenewed.bind(owner);
-  withholdConfirmations(owner);
+  const resume = withholdConfirmations(owners[0]!);
   let hasEnded = false;
   const cut = findCut(clients[0]!.world!, rings.ring!, 100, true);
   cut.then(() => hasEnded = true, () => hasEnded = true);
   await stage.pass(1500);
   assertEquals(hasEnded, false);
-  owner.leaseRenewed = renew;
+  resume();
   assertEquals((await run(cut)).positions.length, owners.length);
 });
 

@@ -12,9 +12,8 @@ import { bytesOf, textOf } from "../fixtures/bytes.ts";
 import { messageWith } from "../rpc/messages.ts";
 
 /** Asks the former owner of two keys that have changed since: one has a new value, the other was created. */
-async function oldAnswers(reads: Config["reads"]): Promise<{ old: number; refused: number }> {
+async function oldAnswers(config: Partial<Config>): Promise<{ old: number; refused: number }> {
   const script = () => Promise.resolve();
-  const config = { reads };
   const stage = new Stage({
     name: "reads",
     about: "",
@@ -68,10 +67,10 @@ async function oldAnswers(reads: Config["reads"]): Promise<{ old: number; refuse
 }
 
 Deno.test("reads: after a pause that no clock shows, leased reads may be stale for most of the lease duration", async () => {
-  const { old, refused } = await oldAnswers("leased");
+  const { old, refused } = await oldAnswers({ reads: "leased" });
   assert(old > 20 && old < 100 && refused === 200 - old, `${old} old, ${refused} refused`);
 });
 
-Deno.test("reads: after a pause that no clock shows, confirmed reads are refused", async () => {
-  assertEquals(await oldAnswers("confirmed"), { old: 0, refused: 200 });
+Deno.test("reads: after a pause that no clock shows, confirmed reads are refused, which is the default", async () => {
+  assertEquals(await oldAnswers({}), { old: 0, refused: 200 });
 });

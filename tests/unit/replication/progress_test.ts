@@ -36,7 +36,7 @@ function withoutTerms(lastLsn: number) {
 
 const OWNER: Owner = {
   isUnconfirmed: false,
-  awaitedMs: -1,
+  asks: 0,
   durableLsn: Infinity,
   members: [SELF],
   historyFrom: withoutTerms(0),
@@ -44,7 +44,13 @@ const OWNER: Owner = {
   readGrants: { replied: () => {}, grant: () => 0 },
   ...{ slot: 0, epoch: 3, lineage: 0, state: "serving", lastLsn: 0, committedLsn: 0, writtenLsn: 0 },
   ...{ epochAt: () => undefined, recordAt: () => undefined },
-  ...{ leaseRenewed: () => {}, released: () => {}, answer: () => {}, advance: () => {} },
+  ...{
+    leaseRenewed: () => {},
+    confirmedBy: () => {},
+    released: () => {},
+    answer: () => {},
+    advance: () => {},
+  },
 };
 
 function entry(isrSeq: number, ...isr: NodeRef[]): SlotEntry {

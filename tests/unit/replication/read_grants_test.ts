@@ -233,9 +233,9 @@ for (const [what, C] of [["a straggler", STRAGGLER], ["a drained node", { leavin
   });
 }
 
-Deno.test("an owner with reads: confirmed grants no lease", async () => {
+Deno.test("an owner with reads: confirmed grants leases too", async () => {
   const trio = await Trio.start({ reads: { A: "confirmed" } });
-  await trio.never(() => trio.holds);
+  await trio.msUntil(() => trio.holds);
 });
 
 Deno.test("the owner hears of the rows that a follower has read", async () => {

@@ -7,8 +7,9 @@ import { MasterCalls } from "../../../core/node/membership.ts";
 import { COMMANDS } from "../../../core/keyspace/native/table.ts";
 import { type Config, defaultConfig } from "../../../core/platform/config.ts";
 import { KvError } from "../../../core/platform/errors.ts";
-import type { Log } from "../../../core/platform/ports.ts";
+import type { Log, World as Ports } from "../../../core/platform/ports.ts";
 import { CatchingUp, OwnerWatch } from "../../../core/replication/replica.ts";
+import { LEVEL, OLDEST_LEVEL } from "../../../core/ring/features.ts";
 import type { NodeRef, Ring, RingMember } from "../../../core/ring/ring.ts";
 import { routing } from "../../../core/rpc/messages.ts";
 import { cluster as methods } from "../../../core/rpc/server_messages.ts";
@@ -31,6 +32,8 @@ const OWNER = { ref: { id: "d1", incarnation: 1 }, address: "d1:1", label: 0, le
 const MASTER = "m1:1";
 const STANDBY = { ref: { id: "s1", incarnation: 1 }, address: "s1:1", leaving: false };
 
+type Changes = Partial<Config> & Pick<Ports, "isOneProcess">;
+
 function ring(): Ring {
   const alone = ringOf(1, [OWNER], () => OWNER);
   const slots = alone.slots.map((slot) => ({ ...slot, isr: [OWNER.ref, STANDBY.ref] }));
@@ -41,7 +44,7 @@ async function node(
   world: World,
   process: SimProcess,
   { ref, address }: RingMember,
-  changed: Partial<Config>,
+  { isOneProcess, ...changed }: Changes,
 ) {
   const clock = new SimClock(process, new SeededRandom("clock"));
   const random = new SeededRandom(process.name);
@@ -49,7 +52,7 @@ async function node(
   const engine = await world.run(openOn(disk));
   const rings = new RingKeeper();
   const log: Log = (level, message) => void world.logged.push(`${level} ${message}`);
-  const ports = { clock, random, disk, transport: world.transport(process), log };
+  const ports = { clock, random, disk, transport: world.transport(process), log, isOneProcess };
   const master = new MasterCalls(ports, rings, ref, () => true);
   const config = { ...defaultConfig(), msn: MSN, ...changed };
   const copies = new NodeSlots(engine, ref, master, config, ports, () => {});
@@ -72,7 +75,7 @@ const unwilling = (): ProposeReply => {
 async function cluster(
   first: Ring,
   answer: (proposals: Proposal[], nowMs: number) => ProposeReply,
-  config: Partial<Config> = {},
+  config: Changes = {},
 ) {
   const world = new World();
   const asked: Proposal[] = [];
@@ -108,7 +111,7 @@ function put(
 }
 
 /** The same with the standby in sync. */
-async function owning(config?: Partial<Config>) {
+async function owning(config?: Changes) {
   const all = await cluster(ring(), unwilling, config);
   await all.world.runMs(1000);
   assertEquals(all.asked, []);
@@ -281,11 +284,12 @@ Deno.test("while a snapshot is in progress, records are batched unless a write w
   assertEquals(copies.view(3).owner!.effectiveIsr.length, 1, "slot 3 is still on its way");
 });
 
-Deno.test("reads of all slots that wait to be confirmed share heartbeats, one after the other", async () => {
-  const { world, copies } = await owning({ reads: "confirmed" });
-  let sent = 0;
+/** Has all slots confirm reads, in two turns. Returns how many have been answered, and the heartbeats for them. */
+async function confirmTwice({ world, copies }: Awaited<ReturnType<typeof owning>>) {
+  const sent: (boolean | undefined)[] = [];
   world.network.onMessage = ({ message }) => {
-    if ((message as Partial<ReplicateBatch>).heartbeat !== undefined) sent++;
+    const { heartbeat } = message as Partial<ReplicateBatch>;
+    if (heartbeat?.slots !== undefined) sent.push(heartbeat.isBrief);
   };
   let answered = 0;
   const ask = () => {
@@ -297,10 +301,22 @@ Deno.test("reads of all slots that wait to be confirmed share heartbeats, one af
   ask();
   await world.runMs(0.5);
   ask();
-  assertEquals(answered, 0);
+  const atOnce = answered;
   await world.runMs(10);
-  // The first heartbeat has the same timestamp as the reads, so it proves nothing.
-  assertEquals([answered, sent], [3 * MSN, 2 * 2], "each heartbeat has an answer");
+  return { atOnce, answered, areBrief: sent.map((isBrief) => isBrief === true) };
+}
+
+for (const [level, isBrief] of [[OLDEST_LEVEL, false], [LEVEL, true]] as const) {
+  Deno.test(`reads of all slots share heartbeats, one after the other, at ring level ${level}`, async () => {
+    const all = await cluster({ ...ring(), level }, unwilling);
+    await all.world.runMs(1000);
+    assertEquals(await confirmTwice(all), { atOnce: 0, answered: 3 * MSN, areBrief: [isBrief, isBrief] });
+  });
+}
+
+Deno.test("reads need no heartbeat if all replicas are in one process", async () => {
+  const all = await owning({ isOneProcess: true });
+  assertEquals(await confirmTwice(all), { atOnce: 3 * MSN, answered: 3 * MSN, areBrief: [] });
 });
 
 const SELF: NodeRef = { id: "self", incarnation: 1 };

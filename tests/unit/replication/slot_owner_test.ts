@@ -377,31 +377,33 @@ Deno.test("slot owner: a confirmed read waits until all followers acknowledge a 
   const others = ["a", "b"].map((id) => ({ id, incarnation: 1 }));
   owner.adopt({ owner: self, epoch: 1, isr: [self, ...others], isrSeq: 2 }, others);
   const [a, b] = owner.inSync.followers;
-  const promised = async (sentMs: number, ...followers: (typeof a)[]) => {
-    for (const follower of followers) owner.leaseRenewed(follower!, sentMs, sentMs);
+  /** Has the followers answer a heartbeat that was sent when so many replies had asked. */
+  const accepted = async (asks: number, ...followers: (typeof a)[]) => {
+    for (const follower of followers) {
+      owner.leaseRenewed(follower!, clock.monotonicMs(), clock.wallMs());
+      owner.confirmedBy(follower!, asks);
+    }
     await Promise.resolve();
     return answers.splice(0);
   };
-  await promised(0, a, b);
-  clock.advance(10);
+  await accepted(0, a, b);
   confirm("read");
   // Nothing was written: the condition is decided on what a later owner may have changed.
   owner.write(put(1, { condition: { version: 7 } }), collect(answers));
-  assertEquals(asked, 2);
-  assertEquals(await promised(10, a, b), [], "sent in the same moment, perhaps before");
-  clock.advance(10);
+  assertEquals([asked, owner.asks], [2, 2]);
+  assertEquals(await accepted(0, a, b), [], "it was sent before, whatever the clock says");
   confirm("later read");
-  assertEquals(await promised(15, a), []);
-  assertEquals(await promised(15, b), ["read", `${Outcome.ConditionFailed} 0`]);
+  assertEquals(await accepted(2, a), []);
+  assertEquals(await accepted(2, b), ["read", `${Outcome.ConditionFailed} 0`]);
   for (let i = 0; i < 20; i++) {
     clock.advance(300);
-    assertEquals(await promised(16, a, b), [], "the followers answer, however late");
+    assertEquals(await accepted(2, a, b), [], "the followers answer, however late");
   }
   for (let i = 0; i < 10; i++) clock.advance(100);
-  assertEquals(await promised(17), ["unavailable"], "they have fallen silent");
+  assertEquals(await accepted(2), ["unavailable"], "they have fallen silent");
   confirm("closed");
   owner.close("another owner");
-  assertEquals(await promised(18), ["unavailable"]);
+  assertEquals(await accepted(2), ["unavailable"]);
   await engine.close();
 });
 

@@ -1,4 +1,4 @@
-/** The direct path: a router in the process of a slot's owner. */
+/** The direct path: a router in the process of a slot's owner. Under leases, a read's reply shows that it took it. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { UserRights } from "../../../core/acl/rights.ts";
@@ -16,7 +16,7 @@ import { world } from "./world.ts";
 const ONLY_OWN = new UserRights(userWith("ann", ["~own*", "+@all"]), true);
 
 async function atOwner(config: Parameters<typeof world>[0] = { msn: 1 }) {
-  const base = await world(config);
+  const base = await world({ reads: "leased", ...config });
   const node = base.stage.ownerOf("k") as Machine<DataNode>;
   const login = async (caller: Caller) => {
     const { user, router, senderOn } = localRouter(base, node, caller);
@@ -103,12 +103,6 @@ Deno.test("an owner without a lease serves nothing directly", async () => {
   for (const text of ["set k 3 nx get", "get k"]) void connect()(text).then((reply) => replies.push(reply));
   await stage.pass(1);
   assertEquals([owner.state, replies], ["serving", []]);
-});
-
-Deno.test("reads that must be confirmed take no direct path", async () => {
-  const { send, run } = await atOwner({ msn: 1, reads: "confirmed" });
-  const reply = send("get k");
-  assertEquals([reply.atOnce, await run(reply)], [undefined, "1"]);
 });
 
 Deno.test("each user has its own rights, and loses them with its stream", async () => {

@@ -114,7 +114,7 @@ for (const copies of [3, 2]) {
       const { replies, records, batches, validations, runs } = await costOf(...texts);
       assertEquals(
         [replies.join(" "), records, batches, validations],
-        [expected, 0, 1, copies === 2 ? 0 : 1],
+        [expected, 0, 1, 1],
         texts[0],
       );
       assert(runs <= (copies === 2 ? 1 : 2), `${texts[0]}: ${runs} runs`);
@@ -186,14 +186,12 @@ for (const copies of [3, 2]) {
     }
   });
 
-  Deno.test(`peeks, ${source}: a slot without a lease is not read`, async () => {
+  Deno.test(`peeks, ${source}: a slot that is not confirmed is not read`, async () => {
     const { own, near, far, nearSlot, farSlot, send, stage } = await peekWorld({ copies });
     const replies: string[] = [];
-    using _ = intercept(SlotOwner.prototype, "leaseRenewed", (proceed, owner) => {
-      if (![nearSlot, farSlot].includes(owner.slot)) return proceed();
-      Object.assign(owner.inSync, { leaseUntilMs: 0, inTouchUntilMs: Infinity });
+    using _ = intercept(SlotOwner.prototype, "confirmedBy", (proceed, owner) => {
+      if (![nearSlot, farSlot].includes(owner.slot)) proceed();
     });
-    await stage.pass(300);
     for (const key of [near, far]) {
       void send(`MGET ${own} ${key}`).then((reply) => replies.push(reply));
       await stage.pass(100);
@@ -378,12 +376,16 @@ Deno.test("peeks: fetched pages serve again until their key changes", async () =
   }
 });
 
+Deno.test("peeks: under leases, the rows of one other node need no validation", async () => {
+  const { own, far, costOf } = await peekWorld({ copies: 2, reads: "leased" });
+  assertEquals((await costOf(`MGET ${own} ${far}`)).validations, 0);
+});
+
 Deno.test("peeks: confirmed reads are confirmed at the other node, even if this one need not", async () => {
   const { own, far, costOf, stage } = await peekWorld({ copies: 2, reads: "confirmed" });
   using _ = observe(SlotOwner.prototype, "leaseRenewed", (owner) => {
     if (owner.slot !== 0) return;
     Object.defineProperty(owner, "mustConfirm", { value: false });
-    owner.mayReadAt = () => true;
   });
   await stage.pass(500);
   assertEquals((await costOf(`MGET ${own} ${far}`)).validations, 1);

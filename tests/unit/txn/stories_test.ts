@@ -432,8 +432,7 @@ story("a run that outlasts the lease still gets its reply", async (bench, a) => 
       kind: "read",
     },
   );
-  a.clock.advance(1);
-  a.owner.leaseRenewed(a.owner.inSync.followers[0]!, a.clock.monotonicMs(), a.clock.wallMs());
+  a.owner.confirmedBy(a.owner.inSync.followers[0]!, a.owner.asks);
   await bench.settle();
   assertEquals(slow.text, "0");
 });

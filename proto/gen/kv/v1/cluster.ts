@@ -350,7 +350,14 @@ export interface Heartbeat {
     | boolean
     | undefined;
   /** Absent if there are none. */
-  grantedReads?: GrantedReads | undefined;
+  grantedReads?:
+    | GrantedReads
+    | undefined;
+  /**
+   * The heartbeat only asks whether the follower knows a later owner, for reads that wait to be confirmed. It has
+   * nothing but number, slots and epochs. The reply has only the refusals, and grants no lease. From ring level 10 on.
+   */
+  isBrief?: boolean | undefined;
 }
 
 /**
@@ -2491,6 +2498,7 @@ function createBaseHeartbeat(): Heartbeat {
     followerWallMs: undefined,
     isStartingIndexes: undefined,
     grantedReads: undefined,
+    isBrief: undefined,
   };
 }
 
@@ -2538,6 +2546,9 @@ export const Heartbeat = {
     }
     if (message.grantedReads !== undefined) {
       GrantedReads.encode(message.grantedReads, writer.uint32(170).fork()).ldelim();
+    }
+    if (message.isBrief !== undefined) {
+      writer.uint32(176).bool(message.isBrief);
     }
     return writer;
   },
@@ -2690,6 +2701,13 @@ export const Heartbeat = {
           }
 
           message.grantedReads = GrantedReads.decode(reader, reader.uint32(), message.grantedReads);
+          continue;
+        case 22:
+          if (tag !== 176) {
+            break;
+          }
+
+          message.isBrief = reader.bool();
           continue;
       }
       reader.skip(tag);
