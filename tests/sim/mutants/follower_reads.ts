@@ -79,8 +79,8 @@ export const FOLLOWER_READ_MUTANTS: readonly Mutant[] = [
   ...foundBy("order: a read", [
     "a read overtakes its connection",
     ROUTER,
-    "lane.units.length > 0 ?",
-    "lane.units.length > 0 && !this.options.readsAtFollowers ?",
+    "this.unconfirmed.admits(lane) ?",
+    "this.unconfirmed.admits(lane) || this.options.readsAtFollowers ?",
     "a client misses its own write",
   ]),
   ...foundBy(
