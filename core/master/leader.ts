@@ -47,7 +47,7 @@ import {
 import { known } from "../platform/assert.ts";
 import { type Config, replicationFactor } from "../platform/config.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
-import type { Address, World } from "../platform/ports.ts";
+import type { Address } from "../platform/ports.ts";
 import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import { contradiction, ringToMessage } from "../ring/document.ts";
 import { tooLarge } from "../ring/room.ts";
@@ -62,12 +62,14 @@ import {
   sameRef,
 } from "../ring/ring.ts";
 import { cluster } from "../rpc/server_messages.ts";
+import { withoutReopening } from "../ring/tls.ts";
 import type { ForceOwnerRequest } from "../../proto/gen/kv/v1/admin.ts";
+import { tlsModeOf, type TlsWorld } from "../tls/transition.ts";
 import type { SuspectRequest } from "../../proto/gen/kv/v1/cluster.ts";
 import type { ForeignNode } from "../../proto/gen/kv/v1/kv.ts";
 
 interface LeaderOptions {
-  readonly world: World;
+  readonly world: TlsWorld;
   readonly config: Config;
   readonly paths: Paths;
   readonly rings: RingKeeper;
@@ -360,11 +362,12 @@ export class Leader {
   }
 
   async #accept(from: NodeRef | undefined): Promise<Ring> {
-    const { world: { log, transport }, rings, config } = this.options;
+    const { world: { log, transport, certificates }, rings, config } = this.options;
     await this.#watch.askAll();
     const met = this.#watch.met();
     const { ring: before } = this.#current;
-    const accepted = await ringToAccept(before, met, from, transport);
+    const chosen = await ringToAccept(before, met, from, transport);
+    const accepted = withoutReopening(chosen, tlsModeOf(certificates));
     checkSameSettings(clusterSettingsOf(config), accepted.settings);
     const known = [...met.map(({ ring }) => ring.version), rings.version, before.version, accepted.version];
     const version = Math.max(...known) + 1;

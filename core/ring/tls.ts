@@ -43,10 +43,24 @@ export function nextTlsStage(
   return modes.includes("transition") ? "transition" : stage;
 }
 
+/**
+ * Returns an old ring that an operator has accepted, with the transition closed if the master's own mode shows that it
+ * is over. Until the master had polled all servers, one that starts with `tlsTransition` would admit plain callers.
+ */
+export function withoutReopening(ring: Ring, own: TlsMode): Ring {
+  const stage = tlsStageOf(ring);
+  const reopens = (stage ?? "transition") === "transition" && (own === "clients" || own === "only");
+  return reopens ? atStage(ring, nextTlsStage(stage, [own])) : ring;
+}
+
 /** Returns the ring at another stage, or a message if the change is refused. */
 export function withTlsStage(ring: Ring, { from, to }: TlsChange): Ring | string {
   const present = tlsStageOf(ring);
   if (present === to) return ring;
   if (present !== from) return "the stage of TLS has just changed: try again";
-  return { ...ring, tls: to && { stage: to, ...to === "ending" && { endId: ring.nonce } } };
+  return atStage(ring, to);
+}
+
+function atStage(ring: Ring, stage: TlsStage | undefined): Ring {
+  return { ...ring, tls: stage && { stage, ...stage === "ending" && { endId: ring.nonce } } };
 }

@@ -7,7 +7,7 @@ import { systemClock } from "../../../core/platform/system.ts";
 import { type TlsMode, type TlsStage, TlsTransition } from "../../../core/tls/transition.ts";
 import { ringFromJson, ringToJson } from "../../../core/ring/document.ts";
 import { createRing, type Ring } from "../../../core/ring/ring.ts";
-import { followTlsStage, nextTlsStage, withTlsStage } from "../../../core/ring/tls.ts";
+import { followTlsStage, nextTlsStage, withoutReopening, withTlsStage } from "../../../core/ring/tls.ts";
 import { routing } from "../../../core/rpc/messages.ts";
 import { type Calls, MixedCalls } from "../../../core/rpc/mixed_calls.ts";
 import { Told } from "../client/insight_world.ts";
@@ -44,6 +44,22 @@ Deno.test("transition: the ring stores the stage, but only in place of the expec
   const ending = withTlsStage(BLANK, { from: undefined, to: "ending" }) as Ring;
   assertEquals(ringFromJson(ringToJson(ending)).tls, { stage: "ending", endId: "nonce" });
   assertMatch(withTlsStage(ending, { from: undefined, to: "transition" }) as string, /has just changed/);
+});
+
+Deno.test("transition: an accepted ring does not reopen one that the master knows to be over", () => {
+  const cases: [TlsStage | undefined, TlsMode, TlsStage | undefined][] = [
+    [undefined, "only", "only"],
+    [undefined, "clients", "ending"],
+    [undefined, "transition", undefined],
+    [undefined, "off", undefined],
+    ["transition", "only", "ending"],
+    ["transition", "transition", "transition"],
+    ["ending", "only", "ending"],
+  ];
+  for (const [stage, own, stored] of cases) {
+    const ring = { ...BLANK, tls: stage && { stage } };
+    assertEquals(withoutReopening(ring, own).tls?.stage, stored, `${stage}: ${own}`);
+  }
 });
 
 Deno.test("transition: only a ring with members opens it, and no ring reopens it", () => {
