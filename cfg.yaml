@@ -90,10 +90,11 @@
 # From 1s to 1d. For masters.
 #healAfterMs: 1min
 
-# Writes are refused while fewer replicas than this are in sync. The owner counts as one. With kv
-# server --peers, the default is 2.
-# Integer from 1 to 100. For nodes.
-#minInSync: 1
+# Writes are refused while fewer replicas than this are in sync. The owner counts as one. `auto` is
+# 2 once three nodes have run at one time, unless copies is below 3, and otherwise 1. Only kv admin
+# drain lowers that count of nodes. With kv server --peers, `auto` is always 2.
+# Integer from 1 to 100, or auto. For nodes.
+#minInSync: auto
 
 # A follower that lacks a write of this age leaves the in-sync set, and writes stop waiting for it.
 # A follower that acknowledges nothing at all leaves after a second.
@@ -108,10 +109,12 @@
 
 # After a restart, a data node compares its slots with the other replicas, and the most complete one
 # leads. If it had not stopped in order and no other in-sync replica answers, it waits until they
-# have been silent for this long, and then serves alone (an unclean election). 0: it does not wait.
-# never: it waits until a replica answers, or for kv admin force-owner.
-# From 0 to 1h, or never. For nodes.
-#waitForCopiesMs: 30s
+# have been silent for this long, and then serves without them (an unclean election). `auto` waits
+# for 30 s, and in a slot of three or more replicas also until most of them have answered, in sync
+# or not. A duration lets a lone node serve, although its disk may be old. 0: it does not wait.
+# `never`: it waits until an in-sync replica answers. kv admin force-owner ends any wait.
+# From 0 to 1h, or never, or auto. For nodes.
+#waitForCopiesMs: auto
 
 # With `confirmed`, an owner answers a read once its followers have confirmed that it still is the
 # owner, which takes a round trip and relies on no clock. With `leased`, it answers at once under

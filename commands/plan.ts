@@ -16,18 +16,19 @@ import { type ClusterView, memberNamed, nameOf, viewOf } from "../core/health/cl
 import { type Moves, movesFor, movesText, rebalancedRing, ringWithNewcomer } from "./status/moves.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { withDrainBegun } from "../core/ring/departures.ts";
+import { minInSyncSettingOf } from "../core/ring/node_count.ts";
 import type { Ring } from "../core/ring/ring.ts";
 
 export const planCommand: Command = {
   summary: "show which data would move if a server joined or left",
   usage: "plan join | plan drain NODE | plan rebalance [--undo] [flags]",
   description: `Shows which slots would move between which servers, their size, and the estimated duration. It
-changes nothing.
+changes nothing. A server that does not answer gets nothing, since the cluster will give it up.
   join         one more data node joins
   drain NODE   this data node or standby leaves, as by kv admin drain
   rebalance    all data nodes get even shares, as by kv admin rebalance; --undo reverts that
 With --output json: {"what", "moves": [{"from", "to", "handedOver", "copied", "keys", "bytes"}],
-"sizeUnknown", "seconds"}.`,
+"sizeUnknown", "seconds", "down"}.`,
   examples: ["kv plan join", "kv plan drain 127.0.0.1:9701 --output json", "kv plan rebalance --undo"],
   arity: [1, 2],
   flags: [
@@ -46,13 +47,13 @@ With --output json: {"what", "moves": [{"from", "to", "handedOver", "copied", "k
   },
 };
 
-function movesJson(after: Ring, what: string, { moves, sizeUnknown, seconds }: Moves): unknown {
+function movesJson(after: Ring, what: string, { moves, sizeUnknown, seconds, down }: Moves): unknown {
   const named = moves.map((move) => ({
     ...move,
     from: nameOf(after, move.from),
     to: nameOf(after, move.to),
   }));
-  return { what, moves: named, sizeUnknown, seconds };
+  return { what, moves: named, sizeUnknown, seconds, down: down.map((ref) => nameOf(after, ref)) };
 }
 
 function checkArguments({ args: [change, node], typed }: Context): void {
@@ -83,8 +84,8 @@ function changedRing(
     throw new KvError("refused", what);
   }
   const { ref, address } = memberNamed(ring, node!);
-  const minInSync = Math.max(1, ...view.servers.map(({ reply }) => reply?.minInSync ?? 1));
-  const after = withDrainBegun(ring, ref, (other) => !view.isAlive(other), minInSync);
+  const settings = view.servers.map(({ reply }) => minInSyncSettingOf(reply));
+  const after = withDrainBegun(ring, ref, (other) => !view.isAlive(other), settings);
   if (typeof after === "string") throw new KvError("refused", `${address} cannot leave: ${after}`);
   return { what: `without ${address}`, after };
 }

@@ -72,7 +72,7 @@ of them, and any one may fail. They need Java, and --tls with the directory that
     { ...cfgFlag, isRare: true },
     ...serverFlags.filter(({ name }) => name === "end-with-stdin"),
   ],
-  defaults: (typed) => ({ msn: SINGLE_SLOT, ...hasPeers(typed) ? { minInSync: 2 } : { copies: 1 } }),
+  defaults: (typed) => ({ msn: SINGLE_SLOT, ...!hasPeers(typed) && { copies: 1 } }),
   async run(context) {
     if (!context.flags.boolean("version")) return await (await import("./server/run.ts")).runServer(context);
     // Test harnesses take the number behind " v=".

@@ -50,7 +50,10 @@ export async function planOf(context: Context): Promise<ServerContext> {
   const { given, remarks } = overriddenBySettings(read, context);
   const conf = { ...read.conf, ...defaults, ...given };
   const { places } = read;
-  const minInSync = Math.max(config.minInSync, conf["min-replicas-to-write"] + 1);
+  // Peers are three or more from their first write on, and a standalone server stays alone.
+  const byLayout = hasPeers(typed) ? 2 : 1;
+  const configured = config.minInSync === "auto" ? byLayout : config.minInSync;
+  const minInSync = Math.max(configured, conf["min-replicas-to-write"] + 1);
   const logLevel = places.has("loglevel") && !("log-level" in typed)
     ? LOG_LEVELS[conf.loglevel]
     : config.logLevel;

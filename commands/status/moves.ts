@@ -3,8 +3,17 @@
 import { type ClusterView, nameOf, slotsName } from "../../core/health/cluster_view.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { countOf, duration, size } from "../../core/platform/quantities.ts";
+import { stayingMembersOf } from "../../core/ring/node_count.ts";
 import { followersOf, nextLabel, placementOf, rebalanced, withNode } from "../../core/ring/placement.ts";
-import { membersOf, type NodeRef, type Ring, type RingNode, sameRef, zoneOf } from "../../core/ring/ring.ts";
+import {
+  membersOf,
+  type NodeRef,
+  type Ring,
+  type RingMember,
+  type RingNode,
+  sameRef,
+  zoneOf,
+} from "../../core/ring/ring.ts";
 
 export interface Moves {
   readonly moves: readonly Move[];
@@ -12,6 +21,8 @@ export interface Moves {
   readonly sizeUnknown: readonly number[];
   /** The estimated duration of the moves, if all nodes send at the same time at their configured rates. */
   readonly seconds: number;
+  /** The nodes that would get slots or replicas, and are left out because they do not answer. */
+  readonly down: readonly NodeRef[];
 }
 
 /** The slots and data that would move from one node to another. */
@@ -29,8 +40,14 @@ interface Move {
 
 type OpenMove = { -readonly [K in keyof Move]: Move[K] extends readonly number[] ? number[] : Move[K] };
 
-/** Everything that must be copied and handed over until the cluster is as in `after`, moves in progress included. */
-export function movesFor(after: Ring, view: ClusterView): Moves {
+/**
+ * Everything that must be copied and handed over until the cluster is as in `planned`, moves in progress included. The
+ * share of a node that does not answer goes to the others, as it will when the master gives that node up.
+ */
+export function movesFor(planned: Ring, view: ClusterView): Moves {
+  const down = stayingMembersOf(planned).map(({ ref }) => ref)
+    .filter((ref) => !sameRef(ref, NEWCOMER) && !view.answers(ref));
+  const after = withGivenUp(planned, down);
   const moves = new Map<string, OpenMove>();
   const move = (from: NodeRef, to: NodeRef): OpenMove => {
     const key = `${from.id}>${to.id}`;
@@ -63,7 +80,14 @@ export function movesFor(after: Ring, view: ClusterView): Moves {
     moves: [...moves.values()],
     sizeUnknown: [...sizeUnknown],
     seconds: Math.max(0, ...seconds.values()),
+    down,
   };
+}
+
+function withGivenUp(ring: Ring, refs: readonly NodeRef[]): Ring {
+  const marked = <T extends RingMember>(member: T): T =>
+    refs.includes(member.ref) ? { ...member, leaving: true } : member;
+  return { ...ring, nodes: ring.nodes.map(marked), standbys: ring.standbys.map(marked) };
 }
 
 /** A placeholder for a node that has not joined yet. */
@@ -90,7 +114,7 @@ export function rebalancedRing(ring: Ring, undo: boolean): { what: string; after
 }
 
 /** Formats the moves as a line for each pair of nodes, and a total. `after` is the ring that the moves lead to. */
-export function movesText(after: Ring, what: string, { moves, sizeUnknown, seconds }: Moves): string {
+export function movesText(after: Ring, what: string, { moves, sizeUnknown, seconds, down }: Moves): string {
   const lines = moves.map(({ from, to, handedOver, copied, keys, bytes }) => {
     const parts = [
       ...(handedOver.length === 0 ? [] : [`hands over ${slotsName(handedOver)}`]),
@@ -107,5 +131,8 @@ export function movesText(after: Ring, what: string, { moves, sizeUnknown, secon
     ? "nothing moves"
     : `${countOf(handedOver, "slot changes", "slots change")} the owner, ${size(bytes)} to copy, ` +
       `about ${duration(1000 * Math.ceil(seconds))}${unknown}`;
-  return `${lines.join("")}${what}: ${sum}\n`;
+  const leftOut = down.map((ref) =>
+    `${nameOf(after, ref)} does not answer, and gets nothing unless it returns\n`
+  );
+  return `${[...leftOut, ...lines].join("")}${what}: ${sum}\n`;
 }

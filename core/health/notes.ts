@@ -3,6 +3,7 @@
 import { archiveNotes } from "./archive.ts";
 import { buildNotes, leftOutNotes } from "./indexes.ts";
 import { overbookedHosts } from "./memory.ts";
+import { oneDiskNotes } from "./one_disk.ts";
 import { differentSettings } from "./settings.ts";
 import { tlsNotes } from "./tls.ts";
 import { indispensable, indispensableZones } from "./survival.ts";
@@ -14,6 +15,7 @@ import { membersOf } from "../ring/ring.ts";
 export function notesOn(view: ClusterView, isAvailable: boolean): string[] {
   return [
     ...isAvailable ? whatItSurvives(view) : [],
+    ...oneDiskNotes(view),
     ...tlsNotes(view),
     ...differentSettings(view),
     ...overload(view),

@@ -10,6 +10,7 @@ import type { ServerStatus } from "../client/api.ts";
 import { isLoginProblem } from "../platform/errors.ts";
 import { quoted } from "../platform/escapes.ts";
 import { countOf, duration } from "../platform/quantities.ts";
+import { isDrained } from "../ring/departures.ts";
 import { placementOf } from "../ring/placement.ts";
 import { addressOf, membersOf, type NodeRef, sameRef, slotRuns } from "../ring/ring.ts";
 
@@ -100,7 +101,7 @@ function whyNoReplica(view: ClusterView, slot: number, inSync: readonly NodeRef[
   const start = "start these servers again on their data directories: nothing is lost then";
   // A node that should follow the slot is the most likely to have some of its data.
   const candidates = [...placementOf(ring).copies[slot]!, ...membersOf(ring).map(({ ref }) => ref)];
-  const heir = candidates.find((ref) => view.isAlive(ref));
+  const heir = mostComplete(view, slot, candidates.filter((ref) => view.isAlive(ref)));
   if (heir === undefined || !view.hasActiveMaster) return { what, todo: start };
   if (hasHarmlessCause(view)) return { what, todo: `${REPAIR_FIRST}, and ${start}` };
   const force = `kv admin force-owner SLOTS ${addressOf(ring, heir)} --accept-data-loss --owner-is-dead`;
@@ -110,6 +111,18 @@ function whyNoReplica(view: ClusterView, slot: number, inSync: readonly NodeRef[
       `${start}. Only if they have stopped, and none of them can ever come back: ${force} goes on without them. ` +
       "That loses for good every acknowledged write that only they had",
   };
+}
+
+/**
+ * The first of the nodes whose log of the slot goes furthest. If a write needed two replicas, the last follower to leave
+ * the in-sync set still has every acknowledged write.
+ */
+function mostComplete(view: ClusterView, slot: number, refs: readonly NodeRef[]): NodeRef | undefined {
+  const ends = refs.map((ref) => {
+    const end = view.replyOf(ref)?.outOfSync?.ends.find((each) => each.slot === slot);
+    return { ref, lastEpoch: end?.lastEpoch ?? 0, lastLsn: end?.lastLsn ?? 0 };
+  });
+  return ends.toSorted((a, b) => b.lastEpoch - a.lastEpoch || b.lastLsn - a.lastLsn)[0]?.ref;
 }
 
 function whyOwnerDoesNotServe(
@@ -141,6 +154,13 @@ function whyOwnerWaits(view: ClusterView, slot: number, what: string, forceable:
   if (hasHarmlessCause(view)) return { what, todo: `${REPAIR_FIRST}, and start all servers that are down` };
   const force = (ref: NodeRef) =>
     `kv admin force-owner SLOTS ${addressOf(ring, ref) ?? ref.id} --accept-data-loss`;
+  if (view.reportOn(slot)?.lacksMajority && sameRef(forceable, owner)) {
+    return {
+      what,
+      todo: "start the servers that are down on their data directories: nothing is lost then. " +
+        `To go on without them, and without any write that only they have: ${force(forceable)}`,
+    };
+  }
   if (sameRef(forceable, owner)) {
     const others = isr.filter((ref) => !sameRef(ref, owner)).map((ref) => view.nameOf(ref)).join(" or ");
     return {
@@ -175,9 +195,30 @@ function whyReadOnly(view: ClusterView, slot: number): Cause | undefined {
       countOf(isr.length, "replica is", "replicas are")
     } in sync, minInSync is ${least}`,
     todo: view.hasActiveMaster
-      ? `wait until more replicas have caught up, or ${anotherReplica(view)}`
+      ? `wait until more replicas have caught up, or ${anotherReplica(view)}${fewerNodes(view, owner)}`
       : anotherReplica(view),
   };
+}
+
+/**
+ * How the last node gets to take writes alone, as a further sentence. It is empty unless the number of replicas that a
+ * write needs follows from the number of nodes.
+ */
+function fewerNodes(view: ClusterView, owner: NodeRef | undefined): string {
+  const { ring } = view;
+  if (owner === undefined || !view.replyOf(owner)?.isMinInSyncAuto) return "";
+  const members = membersOf(ring);
+  if (members.some(({ ref }) => ref.id !== owner.id && view.answers(ref))) return "";
+  // A node whose address another one has taken cannot be named by it, and has been replaced.
+  const givenUp = (ring.departed ?? []).filter(({ address }) =>
+    !members.some((each) => each.address === address)
+  );
+  const dead = [...members.map(({ ref: { id }, address }) => ({ id, address })), ...givenUp.toReversed()]
+    .find(({ id }) => id !== owner.id && !isDrained(ring, id));
+  const drain = dead === undefined
+    ? ""
+    : `remove nodes that are gone for good until two are left, as with kv admin drain ${dead.address}, or `;
+  return `. To take writes on this one disk, ${drain}restart its node with minInSync 1`;
 }
 
 /** How to get a further replica into an in-sync set. */

@@ -31,6 +31,7 @@ import { isAtBrokenLink } from "./links.ts";
 import type { NodeWatch } from "./node_watch.ts";
 import { passLaterEpochs } from "./later_epochs.ts";
 import { force, ringToAccept } from "./operator.ts";
+import { toAskForPeak, withPeak } from "./peak.ts";
 import { promote, toAskForPromotion } from "./promote.ts";
 import { toAskForProposals } from "./proposals.ts";
 import { changedBy, type RingRequest } from "./requests.ts";
@@ -61,10 +62,10 @@ import {
   type Ring,
   sameRef,
 } from "../ring/ring.ts";
-import { cluster } from "../rpc/server_messages.ts";
 import { withoutReopening } from "../ring/tls.ts";
-import type { ForceOwnerRequest } from "../../proto/gen/kv/v1/admin.ts";
+import { cluster } from "../rpc/server_messages.ts";
 import { tlsModeOf, type TlsWorld } from "../tls/transition.ts";
+import type { ForceOwnerRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type { SuspectRequest } from "../../proto/gen/kv/v1/cluster.ts";
 import type { ForeignNode } from "../../proto/gen/kv/v1/kv.ts";
 
@@ -541,13 +542,13 @@ interface Decision {
 
 /**
  * Returns the processes whose state the master must fetch before its next change of the ring: restarted and joining
- * nodes, and those involved in a failover or in moving slots off an unfit node.
+ * nodes, those involved in a failover or in moving slots off an unfit node, and all if the cluster may have grown.
  */
 export function toAsk(view: View): NodeRef[] {
   const { data, standbys } = candidates(view);
   const back = returned(view);
   const asked = [...back, ...rivalsOf(view, back), ...data, ...standbys].map(({ ref }) => ref);
-  return [...asked, ...toAskForPromotion(view), ...toAskForSteppingAside(view)];
+  return [...asked, ...toAskForPromotion(view), ...toAskForSteppingAside(view), ...toAskForPeak(view)];
 }
 
 /**
@@ -571,10 +572,14 @@ export function reconcile(
     ["raised the feature level", () => withLevel(view, ownLevel)],
     ["changed the replication factor", () => withCopies(view)],
     ["added a data node", () => join(view, answers)],
+    ["counted more nodes than before", () => withPeak(view, answers)],
   ];
   for (const [what, decide] of steps) {
     const decided = decide();
-    if (decided !== undefined) return "candidate" in decided ? decided : { what, change: decided };
+    if (decided === undefined) continue;
+    if ("candidate" in decided) return decided;
+    // The write that lists a third node also counts it, so no owner knows of three and goes on with one disk.
+    return { what, change: withPeak(view, answers, decided) ?? decided };
   }
   return undefined;
 }

@@ -1,6 +1,7 @@
 /** Decides an operator's requests to remove members, one by a drain or all but one, and to undo a drain. */
 
 import { answerOf, canHave, type Inspections, type MachinePolicy } from "./view.ts";
+import type { Config } from "../platform/config.ts";
 import { KvError } from "../platform/errors.ts";
 import {
   departureOf,
@@ -10,6 +11,7 @@ import {
   withDepartures,
   withDrainBegun,
 } from "../ring/departures.ts";
+import { minInSyncSettingOf, withNodesAtMost, withoutOneNode } from "../ring/node_count.ts";
 import {
   asMember,
   membersOf,
@@ -30,7 +32,7 @@ export interface Circumstances {
   readonly ring: Ring;
   readonly policy: MachinePolicy | undefined;
   /** The master's own setting of `minInSync`. The nodes report theirs. */
-  readonly minInSync: number;
+  readonly minInSync: Config["minInSync"];
   readonly isLost: (ref: NodeRef) => boolean;
   /**
    * The nodes' replies to `Inspect`, fetched for the operator's request. For a drain all live members are asked, and
@@ -50,7 +52,8 @@ export function withDrained(circumstances: Circumstances, { id }: NodeRef): Ring
   if (member === undefined) {
     // A node that was given up has no data here any more, but it may come back, or still have a vote.
     const givenUp = (ring.departed ?? []).filter((each) => each.id === id);
-    return withDepartures(ring, givenUp.map((each) => ({ ...each, isDrained: true })));
+    if (givenUp.length === 0) return ring;
+    return withDepartures(withoutOneNode(ring), givenUp.map((each) => ({ ...each, isDrained: true })));
   }
   // A node that has just died is not lost yet, so only those that have replied count.
   const isSilent = (ref: NodeRef) => answerOf(answers, ref)?.stuck ?? true;
@@ -67,8 +70,10 @@ function withMemberDrained(
   isDown: (ref: NodeRef) => boolean,
 ): Ring | string {
   const { ring, answers, policy } = circumstances;
-  const reported = Array.from(answers.values(), ({ succession }) => succession?.minInSync ?? 1);
-  const marked = withDrainBegun(ring, member.ref, isDown, Math.max(circumstances.minInSync, ...reported));
+  const reported = Array.from(answers.values(), ({ succession }) => minInSyncSettingOf(succession));
+  // A master has no flag for the setting, so its default must not overrule the nodes.
+  const own = circumstances.minInSync === "auto" ? 1 : circumstances.minInSync;
+  const marked = withDrainBegun(ring, member.ref, isDown, [own, ...reported]);
   if (typeof marked === "string") return marked;
   if (policy?.hasVoters && remainingWithout(ring, member.ref.id, isDown).length < MAJORITY_MIN) {
     return "the one machine that would be left running is no majority. Add a machine first, or start those " +
@@ -114,7 +119,7 @@ export function withOnly({ ring, policy, answers }: Circumstances, ref: NodeRef)
   }
   const label = kept.label === NO_LABEL ? 0 : kept.label;
   const alone: Ring = {
-    ...ring,
+    ...withNodesAtMost(ring, 1),
     nodes: [{ ...asMember({ ...kept, unfit: undefined }), label }],
     standbys: [],
     slots: ring.slots.map((entry) => ownedAlone(entry, ref)),

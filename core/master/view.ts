@@ -109,7 +109,16 @@ export const NO_ANSWERS: Inspections = new Map();
 /** The parts of a ring that a decision changes. The ring writer adds the version, writer and nonce. */
 export type RingChange = Pick<
   Ring,
-  "nodes" | "standbys" | "copies" | "assigned" | "slots" | "forced" | "level" | "versionsAbove" | "departed"
+  | "nodes"
+  | "standbys"
+  | "copies"
+  | "assigned"
+  | "slots"
+  | "forced"
+  | "level"
+  | "versionsAbove"
+  | "departed"
+  | "peakNodes"
 >;
 
 /** The reply of exactly this process, not of another incarnation of its node. */

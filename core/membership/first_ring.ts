@@ -3,6 +3,7 @@
 import { known } from "../platform/assert.ts";
 import type { Address } from "../platform/ports.ts";
 import { checkRing } from "../ring/document.ts";
+import { withNodesAtMost } from "../ring/node_count.ts";
 import { withFormerPrimary } from "../ring/primary.ts";
 import {
   asMember,
@@ -69,7 +70,7 @@ export function firstRing(holders: readonly Holder[], founding: Founding): Ring 
     return { ...entry, ...owned, epoch: highestEpoch + SKIPPED_EPOCHS };
   });
   const ring = withFormerPrimary(newest, {
-    ...newest,
+    ...withNodesAtMost(newest, holders.length),
     ...membersAmong(holders, newest),
     // A drained machine that takes part may have the only replica of a slot, so it is a member again.
     departed: (newest.departed ?? []).filter(({ id }) => !holders.some(({ ref }) => ref.id === id)),

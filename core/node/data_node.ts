@@ -12,6 +12,7 @@ import { Executor } from "./native/executor.ts";
 import { Expiry } from "./expiry.ts";
 import { bindFill, Filler } from "./fill.ts";
 import { SlotHandOver, SLOTS_MS_MIN, slotsThatNeed } from "./hand_over.ts";
+import { awaitedByFirstWrites } from "./first_writes.ts";
 import { Holds } from "./holds.ts";
 import { Lists } from "./listing.ts";
 import { MasterCalls, Membership } from "./membership.ts";
@@ -118,6 +119,8 @@ export class DataNode {
   /** The role that the ring gives to this process, and since when. */
   #listed: { readonly role: NodeRole; readonly sinceMs: number } | undefined;
   #readyAs: NodeRole | undefined;
+  /** Whether the node's directory had not been part of a cluster before this start. */
+  #isNew = false;
   /** Whether the node has been ready, is not cut off from the other nodes, and is not stopping. */
   #isInTouch = false;
   /**
@@ -326,6 +329,7 @@ export class DataNode {
       memoryBytesMax: config.memoryBytesMax || (world.memoryGuard?.budgetBytes ?? 0),
     };
     const engine = await Engine.open({ ...world, directory, clusterId: undefined, settings, limits });
+    this.#isNew = engine.clusterId === undefined;
     const self = { id: engine.nodeId, incarnation: engine.incarnation };
     const knowsMaster = (address: Address) => this.#membership?.knowsMaster(address) ?? false;
     const master = this.#master = new MasterCalls(world, this.#rings, self, knowsMaster);
@@ -479,7 +483,8 @@ export class DataNode {
 
   /**
    * Updates whether the node reports itself as ready. A standby is ready once the ring lists it. A data node is ready
-   * when it serves the slots that the placement gives it, or after `SHARE_WAIT_MS`.
+   * when it serves the slots that the placement gives it, or after `SHARE_WAIT_MS`. In a new cluster, both also wait
+   * until a write can succeed.
    */
   #checkReady(): void {
     const { ring } = this.#rings;
@@ -490,6 +495,8 @@ export class DataNode {
     if (this.#readyAs !== undefined) this.#setInTouch(!isCutOff && !hasLeft(ring, this.self.id));
     if (this.#listed === undefined || this.#listed.role === this.#readyAs) return;
     const { role, sinceMs } = this.#listed;
+    const waitedMs = this.options.world.clock.monotonicMs() - sinceMs;
+    if (this.#awaitsFirstWrites(ring, waitedMs)) return;
     if (role === "standby" && this.options.role !== "standby") {
       // A data node among the standbys waits for its label.
       if (!takesOnlyStandbys(ring)) return;
@@ -498,12 +505,22 @@ export class DataNode {
         : "each shard has a data node";
       this.options.world.log("info", `this node is a standby: ${why}`);
     }
-    const waitedMs = this.options.world.clock.monotonicMs() - sinceMs;
     if (role === "data" && waitedMs < SHARE_WAIT_MS && !this.#servesShare(ring)) return;
     this.#readyAs = role;
     this.#setInTouch(!isCutOff);
     this.#readyListeners.emit(role);
     this.#ready.resolve();
+  }
+
+  /**
+   * Whether a new node waits for its cluster to take writes. Machines with peers know that those are coming. A separate
+   * process waits for further nodes only for a while, because a script may start the next one when this one is ready.
+   */
+  #awaitsFirstWrites(ring: Ring, waitedMs: number): boolean {
+    if (!this.#isNew || this.#readyAs !== undefined) return false;
+    const awaited = awaitedByFirstWrites(ring, this.#slots);
+    if (awaited !== "nodes") return awaited !== undefined;
+    return waitedMs < SHARE_WAIT_MS || this.options.launch?.()?.kind === "peers";
   }
 
   #setInTouch(isInTouch: boolean): void {
@@ -518,7 +535,21 @@ export class DataNode {
     const { clock } = this.options.world;
     this.#listed = role && { role, sinceMs: clock.monotonicMs() };
     this.#cancelShareWait();
-    this.#cancelShareWait = clock.after(SHARE_WAIT_MS, () => this.#checkReady());
+    this.#checkReadyLater();
+  }
+
+  /** Checks again when the wait for a share is over, and then until the node is ready, since an owner may fall silent. */
+  #checkReadyLater(isFirst = true): void {
+    const { clock, log } = this.options.world;
+    this.#cancelShareWait = clock.after(SHARE_WAIT_MS, () => {
+      this.#checkReady();
+      if (this.#readyAs !== undefined || this.#stopping !== undefined || this.#listed === undefined) return;
+      if (isFirst && this.#isNew && this.ring && awaitedByFirstWrites(this.ring, this.#slots) === "nodes") {
+        const { minInSync } = this.#slots.ownership;
+        log("info", "this node is not ready until a write can succeed: start the other nodes", { minInSync });
+      }
+      this.#checkReadyLater(false);
+    });
   }
 
   /** Whether the node owns and serves all slots that the placement gives to it, except those that wait for its indexes. */
@@ -589,14 +620,13 @@ export class DataNode {
 
   /** Hands the node's slots over. Resolves when no slot needs it any more, or when no other node takes over in time. */
   async #retire(): Promise<void> {
-    const { world, config: { minInSync }, peer } = this.options;
+    const { world, peer } = this.options;
     const slots = this.#opened;
     if (slots === undefined) return;
     const masters = () => this.#membership?.masters ?? [];
     const handOver = new SlotHandOver({
       world,
       slots,
-      minInSync,
       masters,
       hasVoters: () => peer?.hasVoters ?? false,
     });

@@ -5,6 +5,7 @@ import { messageOf } from "../platform/errors.ts";
 import type { DiskFile, World } from "../platform/ports.ts";
 import { RecentDurations } from "../platform/recent_durations.ts";
 import { SLOW_SYNC_MS } from "../platform/timing.ts";
+import type { Ownership } from "../replication/ownership.ts";
 import type { Engine } from "../storage/engine.ts";
 import type { DiskReport } from "../../proto/gen/kv/v1/cluster.ts";
 
@@ -27,7 +28,7 @@ const PROBE_NAME = "probe";
 interface DiskWatchParts extends Pick<World, "clock" | "disk" | "log"> {
   readonly engine: Engine;
   readonly time: OwnTime;
-  readonly minInSync: number;
+  readonly ownership: Pick<Ownership, "minInSync">;
 }
 
 /** When an fsync began, by the monotonic clock and by {@link OwnTime}. */
@@ -89,7 +90,7 @@ export class DiskWatch {
    * report.
    */
   report(wantsProbe: boolean): DiskReport {
-    const { clock, engine, minInSync } = this.parts;
+    const { clock, engine, ownership: { minInSync } } = this.parts;
     const isIdle = (this.#logSync ?? this.#probe) === undefined &&
       clock.monotonicMs() - this.#endedMs >= IDLE_MS;
     const medianSyncMs = this.#durations.medianMs(clock.monotonicMs());

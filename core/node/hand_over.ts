@@ -12,8 +12,7 @@ export const SLOTS_MS_MIN = 2000;
 
 interface HandOverParts {
   readonly world: Pick<World, "clock" | "transport">;
-  readonly slots: Pick<NodeSlots, "self" | "retire" | "replicator" | "peers">;
-  readonly minInSync: number;
+  readonly slots: Pick<NodeSlots, "self" | "retire" | "replicator" | "peers" | "ownership">;
   /** Returns the addresses of the registered masters. */
   readonly masters: () => readonly Address[];
   /** Returns whether the machines' own ZooKeeper has a majority of its voters, so that a master will become active. */
@@ -58,7 +57,7 @@ export class SlotHandOver {
 
   /** Whether one of these slots has the nodes that it needs to go on without this one. */
   #canMoveAny(ring: Ring, needing: readonly number[]): boolean {
-    const { slots: { self }, minInSync } = this.parts;
+    const { self, ownership: { minInSync } } = this.parts.slots;
     const placement = placementOf(ring);
     const stays = (ref: NodeRef) => {
       const address = sameRef(ref, self) ? undefined : addressOf(ring, ref);

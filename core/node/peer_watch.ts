@@ -189,6 +189,8 @@ export class PeerWatch {
    * busy.
    */
   isSilent(ref: NodeRef): boolean {
+    // The ring may have listed it since the last tick.
+    this.#followRing();
     const peer = this.#peers.get(keyOf(ref));
     return peer === undefined || isSilent(peer, this.parts.time.nowMs());
   }

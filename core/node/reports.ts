@@ -11,7 +11,7 @@ import type { Address, Caller } from "../platform/ports.ts";
 import { RunQueue } from "../overload/run_queue.ts";
 import { VERSION } from "../platform/version.ts";
 import { whyUnusable } from "../replication/ownership.ts";
-import { isBlank, minInSyncOf, type Ring } from "../ring/ring.ts";
+import { isBlank, type Ring } from "../ring/ring.ts";
 import { refusesRecords } from "../storage/disk_reserve.ts";
 import type { InspectReply, InspectRequest } from "../../proto/gen/kv/v1/cluster.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
@@ -82,6 +82,7 @@ export function statusOf(node: ReportedNode, caller: Caller): StatusReply {
   const { config, world: { clock } } = options;
   const { minInSync, transferBytesPerSecond } = config;
   const { replica, replicator, engine: { memory, freeBytes, limits } } = slots;
+  const ends = slots.outOfSync(ring);
   return {
     ...node.ping,
     address: node.address,
@@ -103,7 +104,9 @@ export function statusOf(node: ReportedNode, caller: Caller): StatusReply {
     ...Number.isFinite(memory.bytesMax) &&
       { memoryBytes: memory.usedBytes, memoryBytesMax: memory.bytesMax },
     aside: slots.engine.rescue.aside(),
-    minInSync: minInSyncOf(ring, minInSync),
+    minInSync: slots.ownership.minInSync,
+    isMinInSyncAuto: minInSync === "auto" || undefined,
+    outOfSync: ends.length === 0 ? undefined : { ends },
     transferBytesPerSecond,
     longestPauseMs: replica.watch.time.longestPauseMs,
     waitingClients: RunQueue.of(clock).overload.waitingClients(clock.monotonicMs()) || undefined,

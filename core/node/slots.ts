@@ -36,7 +36,7 @@ import { Transactions } from "../txn/transactions.ts";
 import { WorkerPool } from "../txn/worker/pool.ts";
 import type { CopyState } from "../../proto/gen/kv/v1/admin.ts";
 import type { Proposal } from "../../proto/gen/kv/v1/cluster.ts";
-import type { FollowerStatus, SlotStatus } from "../../proto/gen/kv/v1/kv.ts";
+import type { FollowerStatus, LogEnd, SlotStatus } from "../../proto/gen/kv/v1/kv.ts";
 import { Eviction } from "./eviction/eviction.ts";
 
 const CUT_OFF = "it is cut off from most other nodes";
@@ -130,7 +130,7 @@ export class NodeSlots {
       { ...common, ownership, suspect: suspectUnlessBusy, time: watch.time },
       changed,
     );
-    this.disk = new DiskWatch({ ...common, time: replica.watch.time });
+    this.disk = new DiskWatch({ ...common, ownership, time: replica.watch.time });
     this.cpu = new CpuWatch({ ...world, time: replica.watch.time });
     this.#mender = new Mender({ ...common, ownership });
     this.orphans = new Orphans({ ...common, ownership, replica });
@@ -295,9 +295,24 @@ export class NodeSlots {
       const lacksLease = (serving && !canServe) || undefined;
       const forceable = running?.election.outrunBy ??
         (running?.election.waitsForCopies ? this.self : undefined);
-      const waits = { forceable, stalled: running?.inSync.stalled?.ref, awaited: awaited?.ref };
+      const lacksMajority = running?.lacksMajority || undefined;
+      const waits = {
+        forceable,
+        lacksMajority,
+        stalled: running?.inSync.stalled?.ref,
+        awaited: awaited?.ref,
+      };
       const state = { serving, reason, damaged: damage !== undefined, lostValues, lacksLease, ...waits };
       return [{ slot, epoch, lastLsn, committedLsn, keys, bytes, otherKeys, functionRows, ...state }];
+    });
+  }
+
+  /** Where this node's logs end, for the slots in which the ring does not have it in sync. */
+  outOfSync(ring: Ring | undefined): LogEnd[] {
+    return (ring?.slots ?? []).flatMap(({ isr }, slot) => {
+      const { lastEpoch, lastLsn, damage } = this.engine.slot(slot);
+      const isInSync = isr.some(({ id }) => id === this.self.id);
+      return isInSync || lastLsn === 0 || damage !== undefined ? [] : [{ slot, lastEpoch, lastLsn }];
     });
   }
 

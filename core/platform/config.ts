@@ -137,7 +137,8 @@ function withFittedTimes(config: Config, given: Given): Config {
 function withReplicas(config: Config, given: Given): Config {
   const { replicas, copies, minInSync } = config;
   if (replicas === "off" || replicas === 0) {
-    return given.has("copies") ? config : { ...config, copies: Math.max(copies, minInSync) };
+    if (given.has("copies") || minInSync === "auto") return config;
+    return { ...config, copies: Math.max(copies, minInSync) };
   }
   if (!given.has("copies") || copies === replicas + 1) return { ...config, copies: replicas + 1 };
   const place = given.get("copies")!.place;

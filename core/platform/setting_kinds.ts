@@ -111,6 +111,16 @@ export function orOff<T>(setting: Setting<T>): Setting<T | "off"> {
   };
 }
 
+/** Returns a setting like the given one that may also be `auto`, which is its default. */
+export function orAuto<T>(setting: Setting<T>): Setting<T | "auto"> {
+  const read = (raw: unknown): Read<T | "auto"> => {
+    if (typeof raw === "string" && raw.trim().toLowerCase() === "auto") return { value: "auto" };
+    const found = setting.read(raw);
+    return "problem" in found ? { problem: `${found.problem}, or auto` } : found;
+  };
+  return { ...setting, default: "auto", form: `${setting.form}, or auto`, read };
+}
+
 /** Returns a time limit like the given one that may also be `never`, so that it is never reached. */
 export function orNever(setting: Setting<number>): Setting<number | "never"> {
   const read = (raw: unknown): Read<number | "never"> => {

@@ -16,8 +16,9 @@ import {
   USUAL_KEY_BYTES_MAX,
   VALUE_BYTES_MAX,
 } from "./limits.ts";
-import { addresses, choice, integer, orNever, orOff, type Setting, text } from "./setting_kinds.ts";
+import { addresses, choice, integer, orAuto, orNever, orOff, type Setting, text } from "./setting_kinds.ts";
 import { DATABASES_MAX, LOW_DATABASES } from "./spaces.ts";
+import { AUTO_WAIT_FOR_COPIES_MS } from "./timing.ts";
 
 const SERVERS = ["master", "data", "standby", "up", "server"];
 const MASTERS = ["master", "up", "server"];
@@ -186,11 +187,12 @@ export const SETTINGS = {
       "If a node is silent for this long, its replicas are rebuilt on other nodes. For a slot with only " +
       "one replica left, that begins after 5 seconds.",
   }, { default: 60_000, min: 1000, max: 86_400_000, unit: "ms" }),
-  minInSync: integer({
+  minInSync: orAuto(integer({
     ...replication,
     about: "Writes are refused while fewer replicas than this are in sync. The owner counts as one. " +
-      "With kv server --peers, the default is 2.",
-  }, { default: 1, min: 1, max: 100 }),
+      "`auto` is 2 once three nodes have run at one time, unless copies is below 3, and otherwise 1. Only " +
+      "kv admin drain lowers that count of nodes. With kv server --peers, `auto` is always 2.",
+  }, { default: 1, min: 1, max: 100 })),
   lagMsMax: integer({
     ...replication,
     about: "A follower that lacks a write of this age leaves the in-sync set, and writes stop waiting for " +
@@ -203,12 +205,15 @@ export const SETTINGS = {
       "replicas gives up its slots, and writes stop waiting for it. With `stay`, it stays in sync, and sets the pace. " +
       "Give all servers the same value.",
   }, { default: "step-aside", choices: ["step-aside", "stay"] }),
-  waitForCopiesMs: orNever(integer({
+  waitForCopiesMs: orAuto(orNever(integer({
     ...replication,
     about: "After a restart, a data node compares its slots with the other replicas, and the most complete " +
       "one leads. If it had not stopped in order and no other in-sync replica answers, it waits until they " +
-      "have been silent for this long, and then serves alone (an unclean election). 0: it does not wait. never: it waits until a replica answers, or for kv admin force-owner.",
-  }, { default: 30_000, min: 0, max: HOUR_MS, unit: "ms" })),
+      "have been silent for this long, and then serves without them (an unclean election). `auto` waits for " +
+      "30 s, and in a slot of three or more replicas also until most of them have answered, in sync or not. " +
+      "A duration lets a lone node serve, although its disk may be old. 0: it does not wait. `never`: it " +
+      "waits until an in-sync replica answers. kv admin force-owner ends any wait.",
+  }, { default: AUTO_WAIT_FOR_COPIES_MS, min: 0, max: HOUR_MS, unit: "ms" }))),
   reads: choice({
     ...replication,
     about:

@@ -34,3 +34,6 @@ assert(SUCCESSOR_WAIT_MS + PROPOSAL_HOLD_MS < UNSERVED_WAIT_MS, "an operation ou
 
 /** After this time without a cut, large commands pause so that a snapshot gets one. */
 export const CUT_PATIENCE_MS = 5000;
+
+/** How long a restarted owner waits for silent in-sync replicas, with `waitForCopiesMs: auto`. */
+export const AUTO_WAIT_FOR_COPIES_MS = 30_000;

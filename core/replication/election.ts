@@ -1,8 +1,19 @@
 /** Decides whether an owner that has restarted may lead its slot. */
 
+import type { Config } from "../platform/config.ts";
 import type { Clock } from "../platform/ports.ts";
 import { Silences, type Wait } from "../platform/silences.ts";
-import { isAheadOf, type NodeRef, type UncleanElection, withUncleanElection } from "../ring/ring.ts";
+import { AUTO_WAIT_FOR_COPIES_MS } from "../platform/timing.ts";
+import { isDrained } from "../ring/departures.ts";
+import { replicaCountOf, REPLICAS_TO_SPARE_ONE } from "../ring/node_count.ts";
+import {
+  isAheadOf,
+  type NodeRef,
+  type Ring,
+  type SlotEntry,
+  type UncleanElection,
+  withUncleanElection,
+} from "../ring/ring.ts";
 import type { SlotView } from "../storage/engine.ts";
 import type { InSyncSet } from "./in_sync_set.ts";
 import type { Owner, Progress } from "./progress.ts";
@@ -19,7 +30,7 @@ interface Candidate extends Pick<Owner, "epoch" | "lineage" | "historyFrom" | "i
 
 interface Circumstances {
   readonly clock: Clock;
-  readonly waitForCopiesMs: number | "never";
+  readonly waitForCopiesMs: Config["waitForCopiesMs"];
   /** What the node knows of the others from before this election. Without it, the wait begins with the election. */
   readonly silences?: Pick<Silences, "begin"> | undefined;
   /** Whether the node stopped cleanly, and its replica has not changed since. See `CleanStop`. */
@@ -33,7 +44,9 @@ interface Circumstances {
  */
 export class Election {
   /** The slot's unclean elections that the ring records in `SlotEntry.alone`. */
-  recorded: readonly UncleanElection[] = [];
+  #recorded: readonly UncleanElection[] = [];
+  /** The newest ring, which says how many replicas the slot has. */
+  #ring: Ring | undefined;
   /** The unclean election with which this epoch began, if there was one. */
   #began: UncleanElection | undefined;
   #outrunBy: NodeRef | undefined;
@@ -43,6 +56,8 @@ export class Election {
    * That does not count as an unclean election.
    */
   readonly #needsNoWitness: boolean;
+  /** Whether an unclean election needs most replicas. An operator who sets a time has accepted a lone one. */
+  readonly #needsMajority: boolean;
   /** The wait for in-sync followers. It includes the time for which they were silent before the election. */
   readonly #wait: Wait;
   /** The longest that the owner waits for a follower outside the in-sync set. */
@@ -59,21 +74,51 @@ export class Election {
     this.#clock = clock;
     this.#needsNoWitness = isVouchedFor && waitForCopiesMs !== "never";
     const nowMs = clock.monotonicMs();
-    const waitMs = waitForCopiesMs === "never" ? Infinity : waitForCopiesMs;
+    this.#needsMajority = waitForCopiesMs === "auto";
+    const waitMs = copiesWaitMsOf(waitForCopiesMs);
     this.#wait = (silences ?? new Silences({ nowMs: () => clock.monotonicMs() })).begin(waitMs);
     this.#outsidersUntilMs = nowMs + waitMs;
     this.#askUntilMs = nowMs + Math.min(waitMs, REACH_MS);
     this.#reachUntilMs = nowMs + REACH_MS;
   }
 
+  /** Adopts a newer ring of the same epoch. */
+  adopt({ alone = [] }: SlotEntry, ring: Ring | undefined): void {
+    this.#recorded = alone;
+    this.#ring = ring;
+  }
+
   /**
    * Whether the restarted owner still waits for a usable in-sync follower to reply, as it does until each has been
-   * silent for `waitForCopiesMs`. Meanwhile it does not ask the master to remove any follower from the in-sync set.
+   * silent for `waitForCopiesMs`, and while it {@link lacksMajority}. Meanwhile it does not ask the master to remove
+   * any follower from the in-sync set.
    */
   get waitsForCopies(): boolean {
+    if (this.lacksMajority) return true;
     if (!this.owner.isUnconfirmed || !this.#lacksWitness) return false;
     return this.#clock.monotonicMs() < this.#askUntilMs ||
       this.owner.inSync.effective.some(({ isKnown, ref }) => !isKnown && !this.#wait.isOverFor(ref.id));
+  }
+
+  /**
+   * Whether the election would be unclean, the slot has three or more replicas, and those that have shown their logs are
+   * not more than those that are missing. The owner counts as one. A follower without a usable log, such as a new node,
+   * counts for neither side: it has nothing to show, and nothing to wait for.
+   */
+  get lacksMajority(): boolean {
+    const ring = this.#ring;
+    if (!this.#needsMajority || ring === undefined || !this.owner.isUnconfirmed) return false;
+    if (this.unclean === undefined) return false;
+    const { effective, followers } = this.owner.inSync;
+    // An operator has given up the replicas of drained nodes.
+    const members = effective.filter(({ ref }) => !isDrained(ring, ref.id));
+    const replicas = Math.max(1 + members.length, replicaCountOf(ring));
+    if (replicas < REPLICAS_TO_SPARE_ONE) return false;
+    const answered = followers.filter(({ hasReported }) => hasReported);
+    // The placement moves replicas off silent nodes. Their successors do not stand for members of the in-sync set.
+    const silentMembers = members.filter(({ hasReported }) => !hasReported);
+    const missing = Math.max(silentMembers.length, replicas - 1 - answered.length);
+    return 1 + answered.filter(({ hasLog }) => hasLog).length <= missing;
   }
 
   /**
@@ -102,12 +147,12 @@ export class Election {
   get isUnrecorded(): boolean {
     const { epoch, isUnconfirmed, inSync: { effective, followers } } = this.owner;
     const isAlone = isUnconfirmed && effective.length === 0 && followers.length > 0 && !this.#awaitsOutsider;
-    return isAlone && this.unclean !== undefined && !this.recorded.some((each) => each.epoch === epoch);
+    return isAlone && this.unclean !== undefined && !this.#recorded.some((each) => each.epoch === epoch);
   }
 
   /** The recorded unclean elections, and that of this epoch, which the ring may not have yet. */
   get alone(): readonly UncleanElection[] {
-    return this.#began === undefined ? this.recorded : withUncleanElection(this.recorded, this.#began);
+    return this.#began === undefined ? this.#recorded : withUncleanElection(this.#recorded, this.#began);
   }
 
   /** Why the owner may not start its epoch yet; undefined if it may. */
@@ -119,6 +164,9 @@ export class Election {
     }
     if (this.#outrunBy !== undefined) {
       return "a replica outside the in-sync set has committed writes that this node has lost";
+    }
+    if (this.lacksMajority) {
+      return "it waits for most replicas of the slot, to see which is the most complete";
     }
     const awaitsMember = effective.some(({ isKnown, downSinceMs }) => !isKnown && downSinceMs === undefined);
     if (!awaitsMember && !this.#lacksWitness && !this.#awaitsOutsider && !this.isUnrecorded) return undefined;
@@ -139,7 +187,7 @@ export class Election {
     const { owner } = this;
     const lastTerm = owner.historyFrom(this.log.lastLsn).terms.at(-1);
     const isJustForced = owner.epoch === owner.lineage || lastTerm?.members.length === 0;
-    if (isJustForced || isAheadOf(this.recorded, epoch, lsn)) return false;
+    if (isJustForced || isAheadOf(this.#recorded, epoch, lsn)) return false;
     this.#outrunBy ??= follower;
     return true;
   }
@@ -158,6 +206,12 @@ export class Election {
       !counts && !hasReported && refusals === 0 && nowMs < Math.max(this.#reachUntilMs, leaseUntilMs);
     return nowMs < this.#outsidersUntilMs && this.owner.inSync.followers.some(isAwaited);
   }
+}
+
+/** How long a restarted owner waits for in-sync followers that are silent. */
+export function copiesWaitMsOf(setting: Config["waitForCopiesMs"]): number {
+  if (setting === "never") return Infinity;
+  return setting === "auto" ? AUTO_WAIT_FOR_COPIES_MS : setting;
 }
 
 /** Whether the in-sync follower has reported where its log ends, and can continue from there without a snapshot. */

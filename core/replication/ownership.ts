@@ -12,6 +12,7 @@ import type { GrantedLeases } from "./owner_lease.ts";
 import { Readers } from "./readers.ts";
 import { type OwnerParts, SlotOwner } from "./slot_owner.ts";
 import { SlotClocks } from "./slot_clocks.ts";
+import { minInSyncOf } from "../ring/node_count.ts";
 import { addressOf, type NodeRef, type Ring, sameRef, type SlotEntry } from "../ring/ring.ts";
 import type { Engine, SlotView } from "../storage/engine.ts";
 import type { SalvageReport } from "../../proto/gen/kv/v1/admin.ts";
@@ -108,6 +109,11 @@ export class Ownership implements GrantedLeases {
   /** The lease duration; 0 until a ring is known, and so no lease can be granted. */
   get promiseMs(): number {
     return this.#ring?.promiseMs ?? 0;
+  }
+
+  /** The number of replicas that a write needs, by the setting and the newest ring. */
+  get minInSync(): number {
+    return minInSyncOf(this.#ring, this.parts.minInSync);
   }
 
   /** The slots that this process owns, each with its owner. */
@@ -220,7 +226,8 @@ export class Ownership implements GrantedLeases {
     const later = (this.#ring?.slots ?? []).flatMap(({ epoch }, slot) =>
       this.highest(slot) > epoch ? [{ slot, epoch: this.highest(slot) }] : []
     );
-    return { minInSync: this.parts.minInSync, waiting, outrun, later };
+    const isMinInSyncAuto = this.parts.minInSync === "auto" || undefined;
+    return { minInSync: this.minInSync, isMinInSyncAuto, waiting, outrun, later };
   }
 
   highest(slot: number): number {

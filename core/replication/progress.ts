@@ -49,6 +49,8 @@ export interface Owner extends KnownLog {
   readonly members: readonly NodeRef[];
   /** Whether the owner may lack writes: it has restarted, and no follower has confirmed its log yet. */
   readonly isUnconfirmed: boolean;
+  /** Whether the owner may not begin its epoch until more replicas have shown their logs. See `Election`. */
+  readonly lacksMajority?: boolean;
   /** How many replies to clients have asked for a confirmation so far. A heartbeat that is sent now covers them all. */
   readonly asks: number;
   /** The last LSN in the owner's log file. A full disk cannot take back records up to here, so they may be sent. */
@@ -162,6 +164,8 @@ export class Progress {
   #askAtMs = 0;
   /** Whether the follower has reported its position in this epoch, even if it must be asked again. */
   hasReported = false;
+  /** Whether the log that the follower last reported was intact, and not empty. */
+  hasLog = false;
 
   /** Whether the newest known ring lists the follower in the slot's in-sync set. */
   inRing = false;
@@ -311,6 +315,7 @@ export class Progress {
   /** Decides how the follower catches up. What it has acknowledged beyond the fork of the two logs is void. */
   catchUp(position: SlotPosition, nowMs: number): CatchUp {
     assert(this.phase === "asked", "a follower says where its log ends when it was asked");
+    this.hasLog = !position.damaged && position.runLsns.at(-1)! > 0;
     const way = this.#wayFrom(position);
     this.hasReported = true;
     this.#isGivenUp = false;
@@ -494,6 +499,8 @@ export class Progress {
   #wayFrom(position: SlotPosition): CatchUp {
     const { counts, owner } = this;
     if (owner.isUnconfirmed && this.#isMoreComplete(position)) return { kind: "ahead" };
+    // A copy of the owner's own log would count as another replica's answer. A snapshot waits until the owner serves.
+    if (!counts && !this.hasLog && owner.lacksMajority) return { kind: "snapshot", since: 0 };
     // In a log of another history the same position may hold another record, so nothing of it may stay.
     const { damaged, runEpochs, runLsns } = position;
     const isAhead = isAheadOf(owner.alone, runEpochs.at(-1)!, runLsns.at(-1)!);

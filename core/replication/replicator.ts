@@ -68,7 +68,6 @@ interface ReplicatorParts extends Omit<LinkParts, OwnLinkParts> {
   readonly transferBytesPerSecond: number;
   readonly compareEveryMs: number;
   readonly isAlone?: boolean | undefined;
-  readonly minInSync: number;
   readonly stragglers?: Config["stragglers"];
   /** A member that lags by more than this must leave the in-sync set. */
   readonly lagMsMax: number;
@@ -171,7 +170,7 @@ export class Replicator {
    * so that this node could serve reads. If it is in sync again, it can lead the next start without this node.
    */
   #stoppedToAdd({ inSync: { followers, ringMembers }, neededLsn }: SlotOwner): Progress | undefined {
-    if (ringMembers >= this.parts.minInSync) return undefined;
+    if (ringMembers >= this.parts.ownership.minInSync) return undefined;
     return followers.find(({ inRing, isStopping, ackedLsn }) =>
       !inRing && isStopping && ackedLsn >= neededLsn
     );
@@ -354,7 +353,7 @@ export class Replicator {
   }
 
   #changes(ring: Ring): OwnedChange[] {
-    const { clock, lagMsMax, minInSync } = this.parts;
+    const { clock, lagMsMax, ownership: { minInSync } } = this.parts;
     const placement = known(this.#placement, "the placement of the newest ring");
     const limits = { promiseMs: ring.promiseMs, lagMsMax };
     const nowMs = clock.monotonicMs();

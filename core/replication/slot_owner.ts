@@ -13,15 +13,10 @@ import { asTermMembers } from "./history.ts";
 import { OwnerLease } from "./owner_lease.ts";
 import { ReadGrants, type ReadGrantsParts } from "./read_grants.ts";
 import { Retention } from "./retention.ts";
+import type { Config } from "../platform/config.ts";
+import { minInSyncOf } from "../ring/node_count.ts";
 import { sealedError, type Sealing, sealOf } from "../ring/seal.ts";
-import {
-  lsnOfWrite,
-  minInSyncOf,
-  type NodeRef,
-  type Ring,
-  type SlotEntry,
-  type UncleanElection,
-} from "../ring/ring.ts";
+import { lsnOfWrite, type NodeRef, type Ring, type SlotEntry, type UncleanElection } from "../ring/ring.ts";
 import type { Engine, SlotView } from "../storage/engine.ts";
 import type { Entry } from "../storage/entries/entries.ts";
 import type { RecentRecords } from "../storage/log/recent.ts";
@@ -36,8 +31,8 @@ const DEFERRED_MAX = 128;
 /** The dependencies and settings that all slot owners of a node share. */
 export interface OwnerParts extends AppenderParts, ReadGrantsParts {
   readonly recent: RecentRecords;
-  readonly minInSync: number;
-  readonly waitForCopiesMs: number | "never";
+  readonly minInSync: Config["minInSync"];
+  readonly waitForCopiesMs: Config["waitForCopiesMs"];
   readonly silences?: Pick<Silences, "begin">;
   readonly cleanStop?: Pick<CleanStop, "vouchesFor">;
   /** Returns the share of `maxmemory` that is in use and cannot be evicted. */
@@ -107,7 +102,7 @@ export class SlotOwner implements Owner {
   /** Starts to own the slot. `lineage` is that of its ring entry, or 0 if no owner was ever forced. */
   constructor(parts: OwnerParts, readonly slot: number, readonly epoch: number, readonly lineage = 0) {
     this.#parts = parts;
-    this.#minInSync = parts.minInSync;
+    this.#minInSync = minInSyncOf(undefined, parts.minInSync);
     this.#engine = parts.engine;
     this.servedMs = parts.clock.monotonicMs();
     this.appender = new Appender(parts, this);
@@ -152,6 +147,10 @@ export class SlotOwner implements Owner {
 
   get isUnconfirmed(): boolean {
     return this.#startLsn === 0 && !this.#parts.leases.isConfirmed(this.slot);
+  }
+
+  get lacksMajority(): boolean {
+    return this.election.lacksMajority;
   }
 
   get alone(): readonly UncleanElection[] {
@@ -201,13 +200,13 @@ export class SlotOwner implements Owner {
   adopt(
     entry: SlotEntry,
     followers: readonly NodeRef[],
-    ring?: Pick<Ring, "versionsAbove" | "lastMember"> & Sealing,
+    ring?: Ring,
   ): void {
     this.#minInSync = minInSyncOf(ring, this.#parts.minInSync);
     this.#versionsAbove = ring?.versionsAbove ?? 0;
     this.#sealing = { archiving: ring?.archiving, finalExport: ring?.finalExport };
     this.seal = sealOf(this.#sealing);
-    this.election.recorded = entry.alone ?? [];
+    this.election.adopt(entry, ring);
     const inRing = entry.isr.map(({ id }) => id);
     const hasShrunk = this.#inRing.some((id) => !inRing.includes(id));
     this.#inRing = inRing;
@@ -604,12 +603,15 @@ export class SlotOwner implements Owner {
     const minInSync = this.#minInSync;
     if (stalled !== undefined) {
       return this.#notNow(
-        `${nameOf(stalled)} does not keep up, and minInSync requires ${minInSync} replicas`,
+        `${nameOf(stalled)} does not keep up, and minInSync requires ${minInSync} replicas; see kv status`,
       );
     }
     if (ringMembers >= minInSync) return undefined;
+    const otherwise = this.#parts.minInSync === "auto"
+      ? "remove a dead one with kv admin drain"
+      : "see kv status";
     return this.#notNow(
-      `${ringMembers} of its replicas are in sync, and minInSync requires ${minInSync}`,
+      `${ringMembers} of its replicas are in sync, and minInSync requires ${minInSync}; start another node, or ${otherwise}`,
       "too-few-replicas",
     );
   }

@@ -1,7 +1,9 @@
 /** The ring's record of the members that are drained or given up, and the rule for who may leave. */
 
+import { minInSyncOf, withoutOneNode } from "./node_count.ts";
 import { withoutMember } from "./placement.ts";
 import { type Departure, membersOf, type NodeRef, type Ring, type RingMember } from "./ring.ts";
+import type { Config } from "../platform/config.ts";
 
 /** The ring remembers this many former members, which bounds its size. */
 export const DEPARTURES_MAX = 256;
@@ -53,16 +55,24 @@ export function remainingWithout(ring: Ring, id: string, isLost = (_: NodeRef) =
 /**
  * Marks the member as leaving, unless the live nodes that remain could not take its slots, or accept writes. Returns a
  * string if that is refused.
+ *
+ * @param settings the servers' values of `minInSync`. With `auto`, the number of nodes after the drain decides, and a
+ * node that is down may always go: that stops no write, and is how the last node gets to take writes again.
  */
 export function withDrainBegun(
   ring: Ring,
   ref: NodeRef,
   isLost: (ref: NodeRef) => boolean,
-  minInSync: number,
+  settings: readonly Config["minInSync"][],
 ): Ring | string {
   const marked = withoutMember(ring, ref, isLost);
+  if (typeof marked === "string") return marked;
+  const after = isDrained(ring, ref.id) ? marked : withoutOneNode(marked);
+  const binding = settings.filter((setting) => setting !== "auto" || !isLost(ref));
+  const minInSync = Math.max(1, ...binding.map((setting) => minInSyncOf(after, setting)));
   const remaining = remainingWithout(ring, ref.id, isLost).length;
-  if (typeof marked === "string" || remaining >= minInSync) return marked;
+  if (remaining >= minInSync) return after;
+  const otherwise = settings.includes(minInSync) ? "" : ". If they are gone for good, drain them first";
   return `a write needs ${minInSync} servers (minInSync), and only ${remaining} would be left running. ` +
-    "Add a server first, or start those that are down";
+    `Add a server first, or start those that are down${otherwise}`;
 }

@@ -164,6 +164,7 @@ export function ringFromMessage(message: RingMessage): Ring {
     settings,
     forced,
     departed,
+    peakNodes,
     lastMember,
     formerPrimary,
     users,
@@ -204,6 +205,7 @@ export function ringFromMessage(message: RingMessage): Ring {
     slots: expandRuns(message.slots, settings.msn, entryOf),
     ...(forced.length > 0 ? { forced: forced.map(forcedFromMessage) } : {}),
     ...(departed.length > 0 ? { departed } : {}),
+    ...peakNodes !== undefined && { peakNodes },
     ...lastMember !== undefined && { lastMember },
     ...formerPrimary !== undefined && { formerPrimary },
     ...(users.length > 0 ? { users } : {}),
@@ -304,6 +306,7 @@ export function checkRing(ring: Ring): void {
   checkNodes(ring.nodes, ring.settings.msn);
   checkStandbys(ring);
   checkCount(ring.copies, 1, "copies");
+  checkCount(ring.peakNodes ?? 1, 1, "peakNodes");
   checkCount(ring.promiseMs, PROMISE_MS_MIN, "promiseMs");
   checkAssigned(ring);
   if (ring.slots.length !== ring.settings.msn) {
@@ -433,7 +436,10 @@ export function documentBytesAtWorst(ring: Ring): number {
     (a, { address: b }) => b.length > a.length ? b : a,
     ring.formerPrimary ?? "",
   );
-  const document = new TextEncoder().encode(ringToJson({ ...ring, ...members, ...grown, formerPrimary }));
+  const peakNodes = Math.max(ring.peakNodes ?? 1, all.length);
+  const document = new TextEncoder().encode(
+    ringToJson({ ...ring, ...members, ...grown, formerPrimary, peakNodes }),
+  );
   return document.length + marksBytes + standInBytesAtWorst(ring);
 }
 

@@ -14,3 +14,8 @@ export const AUTOMATIC_LEVEL = 10;
 export function hasBriefHeartbeats({ level }: { readonly level: number }): boolean {
   return level >= 10;
 }
+
+/** Whether the ring may have `peakNodes`. An older owner would go on acknowledging writes on one disk. */
+export function countsNodes({ level }: { readonly level: number }): boolean {
+  return level >= 10;
+}

@@ -40,6 +40,11 @@ export interface Ring {
   readonly forced?: readonly ForcedOwner[];
   /** The latest members that have left or are being drained, oldest first. See `departures.ts`. */
   readonly departed?: readonly Departure[];
+  /**
+   * The most nodes that have run at one time; at least 1. Only a drain or a removal lowers it. See `node_count.ts`. It is
+   * absent until the master has counted them, which waits for `countsNodes`.
+   */
+  readonly peakNodes?: number | undefined;
   /** The ID of the node that `kv admin keep-only` has kept. It is the only member, and no other can join. */
   readonly lastMember?: string | undefined;
   /** The address of the node that owned slot 0 before its present owner. A Sentinel announces that switch after its start. */
@@ -383,11 +388,6 @@ export function asMember(
   },
 ): RingMember {
   return { ref, address, leaving, ...(zone ? { zone } : {}), ...(unfit ? { unfit } : {}) };
-}
-
-/** The number of replicas that a write needs. An operator who has kept only one machine has accepted a single one. */
-export function minInSyncOf(ring: Pick<Ring, "lastMember"> | undefined, configured: number): number {
-  return ring?.lastMember === undefined ? configured : 1;
 }
 
 /** The member's failure domain: its host, unless the operator has named a zone, such as a rack. */

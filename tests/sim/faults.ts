@@ -14,6 +14,7 @@ import { READER_FAULTS } from "./faults/readers.ts";
 import { LATE_FAULTS, RETURN_FAULTS } from "./faults/returns.ts";
 import { ROLLBACK_FAULTS } from "./faults/rollback.ts";
 import { SHUTDOWN_FAULTS } from "./faults/shutdown.ts";
+import { STALL_FAULTS } from "./faults/stalls.ts";
 import { TRANSACTION_FAULTS } from "./faults/transactions.ts";
 import { LOCAL_READS } from "./readers.ts";
 import { UPGRADE_COUNTS } from "./upgrade.ts";
@@ -41,6 +42,7 @@ export const FAULTS: readonly Fault[] = [
   ...ROLLBACK_FAULTS,
   ...SHUTDOWN_FAULTS,
   ...READER_FAULTS,
+  ...STALL_FAULTS,
 ];
 
 /** Injects the faults of the plan until it is stopped. */

@@ -36,6 +36,8 @@
  * 23  The ring's level never falls, and rises only to what all members announce. (levels.ts)
  */
 
+import type { Config } from "../../core/platform/config.ts";
+import { minInSyncOf } from "../../core/ring/node_count.ts";
 import { Copy } from "./invariants/copy.ts";
 import { checkLog } from "./invariants/logs.ts";
 import { checkOwner, leaveOwnership, type LiveNode, type OwnerContext } from "./invariants/owners.ts";
@@ -59,6 +61,11 @@ export class Invariants {
   readonly #answering: (LiveNode | undefined)[];
   readonly #contexts = new Map<string, readonly OwnerContext[]>();
   /**
+   * By slot and `isrSeq`: whether the in-sync set was too small for writes in every ring that had it. An owner may go by
+   * any of those rings.
+   */
+  readonly #isThin: readonly Map<number, boolean>[];
+  /**
    * Complete replicas may return too late, so owners may continue without them. Their extra records must be kept.
    */
   mayPart = false;
@@ -68,6 +75,14 @@ export class Invariants {
     this.#truths = slots.map(() => new SlotTruth());
     this.#copies = slots.map(() => new Map<string, Copy>());
     this.#answering = slots.map(() => undefined);
+    this.#isThin = slots.map(() => new Map<number, boolean>());
+    rings.onWrite((ring) => {
+      const minInSync = minInSyncOf(ring, options.minInSync);
+      for (const [slot, { isrSeq, isr }] of ring.slots.entries()) {
+        const isThin = this.#isThin[slot]!;
+        isThin.set(isrSeq, isr.length < minInSync && (isThin.get(isrSeq) ?? true));
+      }
+    });
     rings.onChange = (changed) => {
       for (const slot of changed) {
         const lineage = rings.ring?.slots[slot]?.lineage ?? 0;
@@ -152,6 +167,14 @@ export class Invariants {
   hasCopy(slot: number, without?: string): boolean {
     const isr = this.rings.ring?.slots[slot]?.isr ?? [];
     return isr.some(({ id }) => id !== without && this.#copies[slot]!.has(id) && !this.isDamaged(slot, id));
+  }
+
+  /** Whether a node other than `without` has all acknowledged records of the slot on its disk, in sync or not. */
+  survives(slot: number, without: string): boolean {
+    const { acknowledged } = this.truth(slot);
+    return this.#copies[slot]!.values().some(({ nodeId, unusable, durableLsn }) =>
+      nodeId !== without && !unusable && durableLsn >= acknowledged
+    );
   }
 
   /** A client has received this version. `written`: as the result of its own write. */
@@ -251,10 +274,9 @@ export class Invariants {
   }
 
   #context(slot: number, name: string): OwnerContext {
-    const { minInSync, count } = this.options;
+    const { count } = this.options;
     return {
       slot,
-      minInSync,
       truth: this.truth(slot),
       entry: () => this.rings.ring?.slots[slot],
       violated: (what) => this.#violated(slot, `at ${name}: ${what}`),
@@ -262,7 +284,7 @@ export class Invariants {
       tell: (what) => this.options.tell?.(name, slot, what),
       live: (id) => this.#nodes.get(id),
       copyOf: (nodeId) => this.#copy(slot, nodeId),
-      isrSize: (isrSeq) => this.rings.isrSize(slot, isrSeq),
+      isThin: (isrSeq) => this.#isThin[slot]!.get(isrSeq) ?? false,
       isQuarantined: (epoch, lsn) => isKept(this.options.aside(name), slot, epoch, lsn),
       isCorrupted: this.options.isCorrupted,
     };
@@ -279,7 +301,7 @@ function isKept(aside: readonly string[], slot: number, epoch: number, lsn: numb
 
 export interface InvariantOptions {
   readonly msn: number;
-  readonly minInSync: number;
+  readonly minInSync: Config["minInSync"];
   readonly waitForCopiesMs: number;
   readonly violated: (what: string) => void;
   readonly count: (what: string) => void;

@@ -5,6 +5,7 @@ import { DATABASES_MAX } from "../../core/platform/spaces.ts";
 import type { NATIVE_WAYS } from "../../core/workload/native.ts";
 import type { REDIS_WAYS } from "../../core/workload/redis.ts";
 import { type Config, defaultConfig } from "../../core/platform/config.ts";
+import { copiesWaitMsOf } from "../../core/replication/election.ts";
 import { slotOfKey } from "../../core/ring/keys.ts";
 import type { Order } from "../../core/router/order.ts";
 import type { EngineLimits } from "../../core/storage/engine.ts";
@@ -200,7 +201,7 @@ const TRANSACTIONS_FAULTS = {
  * programs: clients use all features, and a few slots hold all keys.
  * transactions: most operations are transactions.
  * collections: most operations go to queues and other collections.
- * rollback, shutdown: one long fault on three nodes, each of which has all slots.
+ * rollback, shutdown, stalls: one long fault on three nodes, each of which has all slots.
  */
 const RARE: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   operators: { operator: 0.8, disk: 0.4, process: 0.3, network: 0.2 },
@@ -213,19 +214,22 @@ const RARE: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   collections: TRANSACTIONS_FAULTS,
   rollback: {},
   shutdown: {},
+  stalls: {},
 };
 
 export const DRAWN_PROFILES: readonly string[] = [...Object.keys(PROFILES), ...Object.keys(RARE)];
 
 /** Whether every run of the profile has the one long fault of its group. */
 export function isScripted(profile: string): boolean {
-  return profile === "rollback" || profile === "shutdown";
+  return profile === "rollback" || profile === "shutdown" || profile === "stalls";
 }
 const RARE_SHARE = 0.1;
 /** Of the seeds that no other rare profile has taken. */
 const TRANSACTIONS_PROFILE_SHARE = 0.25;
 /** A returning replica waits until the others are back, even while no ring says where they are. */
 const WAIT_FOR_COPIES_MS = 60_000;
+/** This share of the runs has the default of `waitForCopiesMs`. It is long, so the others see more elections. */
+const AUTO_WAIT_SHARE = 0.3;
 /** Short enough that the others often return too late. */
 const LATE_WAIT_MS = 2000;
 
@@ -350,6 +354,10 @@ function drawSharded(seed: SeededRandom, operations: number, faults: readonly Fa
   const random = seed.fork("plan");
   const profile = drawProfile(seed, random);
   const shape = drawShape(random.fork("shape"));
+  // The script of a rollback needs a lone node to serve.
+  if (profile !== "rollback" && seed.fork("majority").chance(AUTO_WAIT_SHARE)) {
+    Object.assign(shape.config, { waitForCopiesMs: "auto" });
+  }
   if (profile === "returns" || profile === "late") {
     const copies = Math.max(2, shape.config.copies);
     const waitForCopiesMs = profile === "late" ? LATE_WAIT_MS : WAIT_FOR_COPIES_MS;
@@ -357,7 +365,10 @@ function drawSharded(seed: SeededRandom, operations: number, faults: readonly Fa
   }
   if (isScripted(profile)) {
     const waiting = profile === "shutdown" && { minInSync: 2, waitForCopiesMs: WAIT_FOR_COPIES_MS };
-    Object.assign(shape.config, { copies: 3, healAfterMs: 60_000, ...waiting });
+    // The node with the lost disk must be given up within the time that a cluster has to recover.
+    const defaults = profile === "stalls" &&
+      { minInSync: "auto", waitForCopiesMs: "auto", healAfterMs: 5000 };
+    Object.assign(shape.config, { copies: 3, healAfterMs: 60_000, ...waiting, ...defaults });
     Object.assign(shape, { dataNodes: 2, standbys: 1, startWithinMs: 1000 });
   }
   const keys = Array.from({ length: random.pick([2, 4, 8, 16]) }, (_, i) => `key${i}-${random.below(1000)}`);
@@ -496,7 +507,7 @@ export function keyIn(slots: readonly number[], layout: KeyLayout, key: string):
 
 /** How long a restarted owner waits for the other replicas. */
 export function copiesWaitMs({ config: { waitForCopiesMs } }: Plan): number {
-  return waitForCopiesMs === "never" ? Infinity : waitForCopiesMs;
+  return copiesWaitMsOf(waitForCopiesMs);
 }
 
 interface FaultKind {
@@ -536,8 +547,9 @@ function drawShape(
     startWithinMs: random.pick([1000, 4000, 4000, 20_000]),
   };
   const copies = random.pick([1, 2, 2, 3, 3, 3]);
+  const drawn = random.pick(["auto", "auto", 1, 2] as const);
   // No more than can be in sync when all nodes are up.
-  const minInSync = Math.min(copies, shape.dataNodes + shape.standbys, random.pick([1, 1, 1, 2]));
+  const minInSync = drawn === "auto" ? drawn : Math.min(copies, shape.dataNodes + shape.standbys, drawn);
   const promiseMs = random.pick([200, 400, 600, 600, 1000]);
   // Far below the time that a cluster has to recover.
   const healAfterMs = random.pick([1000, 5000]);

@@ -1,6 +1,7 @@
 /** One simulated run: load under faults, recovery, and the final checks. */
 
 import { resetScripting } from "../../core/keyspace/redis/scripting/runtime.ts";
+import { minInSyncOf } from "../../core/ring/node_count.ts";
 import { followersOf, placementOf, takesOnlyStandbys } from "../../core/ring/placement.ts";
 import { membersOf, type Ring, sameRef } from "../../core/ring/ring.ts";
 import { TIMEOUTS_MS } from "./client.ts";
@@ -8,6 +9,7 @@ import { checkHistory } from "./history.ts";
 import { Cluster } from "./cluster.ts";
 import { FaultInjector, FAULTS } from "./faults.ts";
 import { withFeatures } from "./features/plan.ts";
+import { keepEndingHopelessWaits } from "./forcing.ts";
 import { orphanedReplicas, treeFaults, unreclaimed } from "./invariants/space.ts";
 import { copiesWaitMs, drawOperations, drawPlan, isScripted, type Plan } from "./plan.ts";
 import { Upgrade, withUpgrade } from "./upgrade.ts";
@@ -102,6 +104,7 @@ class Run {
     cluster.workload.left = 0;
     faults.stop();
     cluster.calmDown();
+    if (cluster.lostNodes > 0) keepEndingHopelessWaits(cluster);
     if (cluster.plan.upgrade !== undefined) await this.#awaitUpgrade(upgrade);
     if (cluster.plan.finalPowerLoss) {
       for (const machine of cluster.nodes) {
@@ -353,7 +356,8 @@ export function mustBeWritable(cluster: Cluster, slot: number): boolean {
   const { invariants, plan, rings: { ring } } = cluster;
   const owner = ring?.slots[slot]?.owner;
   if (ring === undefined || owner === undefined) return true;
-  return invariants.hasCopy(slot) && copiesPossible(cluster, ring) >= plan.config.minInSync;
+  return invariants.hasCopy(slot) &&
+    copiesPossible(cluster, ring) >= minInSyncOf(ring, plan.config.minInSync);
 }
 
 /**

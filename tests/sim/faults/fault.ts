@@ -18,6 +18,7 @@ export type FaultGroup =
   | "late"
   | "rollback"
   | "shutdown"
+  | "stalls"
   | "restore";
 
 /** Ends a lasting fault. */

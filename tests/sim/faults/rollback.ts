@@ -6,9 +6,11 @@
 import type { DataNode } from "../../../core/node/data_node.ts";
 import { sharedLsn } from "../../../core/replication/history.ts";
 import { ringToJson } from "../../../core/ring/document.ts";
+import { minInSyncOf } from "../../../core/ring/node_count.ts";
 import type { Ring } from "../../../core/ring/ring.ts";
 import { type History, historyOf } from "../../../core/storage/log/terms.ts";
 import type { Cluster } from "../cluster.ts";
+import { forceOwner } from "../forcing.ts";
 import type { Machine } from "../machine.ts";
 import { SimCoordinator } from "../world/coordinator.ts";
 import type { SeededRandom } from "../world/random.ts";
@@ -62,7 +64,8 @@ async function rollBack(script: Script, random: SeededRandom, old: Ring): Promis
   for (const machine of [...others, ...early]) machine.start();
   await operateUntil(script, () => cluster.slots.every((slot) => servingOwner(cluster, slot) !== undefined));
   await restartAtRandom(script, random, early);
-  const written = early.length < cluster.plan.config.minInSync ? [] : await writeToAll(script, early);
+  const minInSync = minInSyncOf(cluster.rings.ring, cluster.plan.config.minInSync);
+  const written = early.length < minInSync ? [] : await writeToAll(script, early);
   await script.pass(COMMIT_NOTED_MS);
 
   for (const machine of cluster.nodes) machine.start();
@@ -156,10 +159,6 @@ function operate(cluster: Cluster): boolean {
     ready ? [...program!.ownership.owners.values()] : []
   );
   const outrun = owners.filter(({ election }) => election.outrunBy !== undefined);
-  for (const { slot, election: { outrunBy: node } } of outrun) {
-    const { epoch, isrSeq } = cluster.rings.ring!.slots[slot]!;
-    const said = { by: "an operator", ownerIsDead: false, acceptEmpty: false };
-    admin.forceOwner({ slots: [{ slot, epoch, isrSeq }], node, ...said }).catch(() => {});
-  }
+  for (const { slot, election } of outrun) forceOwner(cluster, slot, election.outrunBy!);
   return outrun.length > 0;
 }

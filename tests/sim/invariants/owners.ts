@@ -21,14 +21,13 @@ export interface LiveNode {
 
 export interface OwnerContext extends CopyContext {
   readonly slot: number;
-  readonly minInSync: number;
   readonly tell: (what: string) => void;
   /** The node's current process, if it is alive and its storage is open. */
   readonly live: (nodeId: string) => LiveNode | undefined;
   /** The node's replica, whether the node is alive or not. */
   readonly copyOf: (nodeId: string) => Copy;
-  /** The size of the ring's in-sync set at this `isrSeq`. */
-  readonly isrSize: (isrSeq: number) => number | undefined;
+  /** Whether the ring's in-sync set at this `isrSeq` has fewer members than a write needs. */
+  readonly isThin: (isrSeq: number) => boolean;
 }
 
 /** Checks what an owner believes and does. `committedBefore` is the previously observed commit LSN. */
@@ -111,7 +110,7 @@ function checkMembers(copy: Copy, owner: OwnerView, { entry, violated }: OwnerCo
 
 /** Invariant 10: a committed record is on the disks of all replicas that the owner waits for. */
 function checkCommit({ log }: ReplicaView, owner: OwnerView, context: OwnerContext): void {
-  const { truth, violated, copyOf, isrSize, minInSync } = context;
+  const { truth, violated, copyOf, isThin } = context;
   const { committedLsn } = log;
   for (const { id } of owner.effectiveIsr) {
     const copy = copyOf(id);
@@ -121,9 +120,7 @@ function checkCommit({ log }: ReplicaView, owner: OwnerView, context: OwnerConte
     if (owner.epoch < inEpoch && durableLsn >= committedLsn) continue;
     violated(`the owner committed through ${committedLsn}, ${id} is durable through ${copy.durableLsn}`);
   }
-  const size = isrSize(owner.isrSeq);
-  if (size === undefined || size >= minInSync || committedLsn <= owner.startLsn) return;
-  truth.thin.add(committedLsn);
+  if (isThin(owner.isrSeq) && committedLsn > owner.startLsn) truth.thin.add(committedLsn);
 }
 
 /** Invariant 7: before an owner serves, all members have its log up to the start of its epoch. */

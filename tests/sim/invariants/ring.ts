@@ -1,5 +1,6 @@
 /** The invariant of the ring: 1 in tests/sim/invariants.ts. */
 
+import { isDrained as wasDrained } from "../../../core/ring/departures.ts";
 import { ringFromJson } from "../../../core/ring/document.ts";
 import { addressOf, type Ring, sameRef, type SlotEntry } from "../../../core/ring/ring.ts";
 import type { CommittedWrite, SimEnsemble } from "../world/ensemble.ts";
@@ -15,7 +16,6 @@ export class RingTruth {
   #promotedIn = -Infinity;
   #newWriterIn = -Infinity;
   #rollback: "none" | "next" | "done" = "none";
-  readonly #isrSizes = new Map<number, number>();
 
   constructor(
     readonly ensemble: SimEnsemble,
@@ -39,11 +39,6 @@ export class RingTruth {
     this.#rollback = "next";
   }
 
-  /** The size of the slot's in-sync set at this `isrSeq`. */
-  isrSize(slot: number, isrSeq: number): number | undefined {
-    return this.#isrSizes.get(isrSeq * 2048 + slot);
-  }
-
   #written(write: CommittedWrite): void {
     // No master writes this.
     if (write.data === "{}") return;
@@ -61,10 +56,6 @@ export class RingTruth {
     const changed = [...after.slots.keys()].filter((slot) =>
       !sameEntry(before?.slots[slot], after.slots[slot]!)
     );
-    for (const slot of changed) {
-      const { isrSeq, isr } = after.slots[slot]!;
-      this.#isrSizes.set(isrSeq * 2048 + slot, isr.length);
-    }
     if (before !== undefined) this.#countChanges(before, after, changed);
     this.onChange(changed);
     for (const listener of [...this.#listeners]) listener(after, before);
@@ -123,6 +114,10 @@ export function ringProblems(before: Ring | undefined, after: Ring): string[] {
   if (after.previousNonce !== before.nonce) problems.push("does not name the nonce of the version before");
   if (after.clusterId !== before.clusterId) problems.push("another cluster");
   if (JSON.stringify(after.settings) !== JSON.stringify(before.settings)) problems.push("other settings");
+  const hasDrained = after.departed?.some(({ id, isDrained }) => isDrained && !wasDrained(before, id));
+  if ((after.peakNodes ?? 0) < (before.peakNodes ?? 0) && !hasDrained) {
+    problems.push("fewer nodes without a drain");
+  }
   if (after.promiseMs !== before.promiseMs) problems.push("another promiseMs");
   after.slots.forEach((entry, slot) => problems.push(...slotProblems(slot, before.slots[slot]!, entry)));
   return problems;

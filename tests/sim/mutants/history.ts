@@ -62,7 +62,7 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     [
       "a restarted owner ignores replicas out of sync",
       "replication/election.ts",
-      "if (isJustForced || isAheadOf(this.recorded, epoch, lsn)) return false;",
+      "if (isJustForced || isAheadOf(this.#recorded, epoch, lsn)) return false;",
       "if (lsn > 0) return false;",
       "an old disk leads although a better replica is running",
     ],

@@ -68,6 +68,7 @@ import { LEASE_MUTANTS } from "./leases.ts";
 import { REQUEST_PATH_MUTANTS } from "./request_path.ts";
 import { DIRECTIVE_MUTANTS } from "./directives.ts";
 import { ABANDONED_MUTANTS } from "./abandoned.ts";
+import { ONE_DISK_MUTANTS } from "./one_disk.ts";
 import { OVERLOAD_MUTANTS } from "./overload.ts";
 import { SECRET_MUTANTS } from "./secrets.ts";
 import { SHORTAGE_MUTANTS } from "./shortages.ts";
@@ -144,6 +145,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SHORTAGE_MUTANTS,
   ...CLOCK_MUTANTS,
   ...SICK_MUTANTS,
+  ...ONE_DISK_MUTANTS,
   ...SIZE_MUTANTS,
   ...SECOND_FAULT_MUTANTS,
   ...COSTLY_TEXT_MUTANTS,

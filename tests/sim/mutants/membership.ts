@@ -256,8 +256,8 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   ], [
     "a drain goes by the master's minInSync",
     "master/removal.ts",
-    "Math.max(circumstances.minInSync, ...reported)",
-    "circumstances.minInSync",
+    "[own, ...reported]",
+    "[own]",
     "too few nodes are left to accept writes",
   ], [
     "keep-only keeps a machine that is not in sync",

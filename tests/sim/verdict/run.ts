@@ -72,7 +72,7 @@ function drawShape(random: SeededRandom): Shape {
     masters: random.pick([1, 2]),
     dataNodes,
     standbys,
-    config: { msn, minInSync: random.pick([1, 2]) },
+    config: { msn, minInSync: random.pick(["auto", 2] as const) },
   };
 }
 

@@ -2,7 +2,7 @@ import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { ClusterView, memberNamed, slotsName } from "../../../core/health/cluster_view.ts";
 import { healthOf } from "../../../core/health/health.ts";
 import { reasonsAgainstMasterStop, reasonsAgainstStop } from "../../../core/health/survival.ts";
-import { movesFor, ringWithNewcomer } from "../../../commands/status/moves.ts";
+import { movesFor, movesText, rebalancedRing, ringWithNewcomer } from "../../../commands/status/moves.ts";
 import { KvError, UnreachableError } from "../../../core/platform/errors.ts";
 import { withoutMember } from "../../../core/ring/placement.ts";
 import type { Ring } from "../../../core/ring/ring.ts";
@@ -66,9 +66,21 @@ Deno.test("plan: the replicas of a standby that leaves are rebuilt elsewhere", (
   ]);
 });
 
+Deno.test("plan: a rebalance copies nothing to a node that does not answer, and says so", () => {
+  for (const dead of ["b", "s"]) {
+    const told = new Told();
+    told.kill(dead);
+    told.change((entry) => ({ ...entry, owner: ref("a"), isr: [ref("a")] }));
+    const { what, after } = rebalancedRing(told.ring, false);
+    const planned = movesFor(after, view(told));
+    assertEquals(planned.moves.map(({ to }) => to.id), [dead === "b" ? "s" : "b"]);
+    assertMatch(movesText(after, what, planned), /^.* does not answer, and gets nothing/);
+  }
+});
+
 Deno.test("plan: nothing moves in a stable cluster; the last data node cannot go", () => {
   const told = new Told();
-  assertEquals(movesFor(told.ring, view(told)), { moves: [], sizeUnknown: [], seconds: 0 });
+  assertEquals(movesFor(told.ring, view(told)), { moves: [], sizeUnknown: [], seconds: 0, down: [] });
   const alone = { ...told.ring, nodes: told.ring.nodes.slice(0, 1) };
   assert(typeof withoutMember(alone, ref("a")) === "string");
 });

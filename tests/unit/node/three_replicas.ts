@@ -3,7 +3,7 @@
 import { healthOf } from "../../../core/health/health.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import type { Config } from "../../../core/platform/config.ts";
-import type { Ring } from "../../../core/ring/ring.ts";
+import type { NodeRef, Ring } from "../../../core/ring/ring.ts";
 import { overwriteRing } from "../../sim/faults/rollback.ts";
 import type { Machine } from "../../sim/machine.ts";
 import { differences } from "../../sim/run.ts";
@@ -94,6 +94,10 @@ export class ThreeReplicas {
     const { epoch, isrSeq } = this.ring.slots[0]!;
     const request = { slots: [{ slot: 0, epoch, isrSeq }], node: program!.self, by: "a test" };
     return this.world.run(this.#client.admin.forceOwner({ ...request, ownerIsDead, acceptEmpty: false }));
+  }
+
+  drain(ref: NodeRef): Promise<unknown> {
+    return this.world.run(this.#client.admin.drain(ref));
   }
 
   /** What `kv status` says, one line for each problem. */

@@ -641,6 +641,18 @@ export interface SlotStatus {
   awaited?: NodeRef | undefined;
 }
 
+/** Where a node's logs of some slots end. */
+export interface LogEnds {
+  ends: LogEnd[];
+}
+
+/** The last record of a node's log of a slot. */
+export interface LogEnd {
+  slot: number;
+  lastEpoch: number;
+  lastLsn: number;
+}
+
 /** Snapshots being sent to another node. */
 export interface TransferStatus {
   /** Slots that are being sent or wait for it. */
@@ -713,7 +725,11 @@ export interface StatusReply {
   followers: FollowerStatus[];
   minInSync: number;
   /** The node's minInSync is "auto", so `min_in_sync` follows from the ring. */
-  isMinInSyncAuto?: boolean | undefined;
+  isMinInSyncAuto?:
+    | boolean
+    | undefined;
+  /** The node's intact replicas that are not in sync. If a slot loses the others, the one that goes furthest is the best. */
+  outOfSync?: LogEnds | undefined;
   transferBytesPerSecond: number;
   /** All masters that are registered, those that wait included. */
   masters: string[];
@@ -4314,6 +4330,95 @@ export const SlotStatus = {
   },
 };
 
+function createBaseLogEnds(): LogEnds {
+  return { ends: [] };
+}
+
+export const LogEnds = {
+  encode(message: LogEnds, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.ends) {
+      LogEnd.encode(v!, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: LogEnds): LogEnds {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseLogEnds();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.ends.push(LogEnd.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseLogEnd(): LogEnd {
+  return { slot: 0, lastEpoch: 0, lastLsn: 0 };
+}
+
+export const LogEnd = {
+  encode(message: LogEnd, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.slot !== 0) {
+      writer.uint32(8).uint32(message.slot);
+    }
+    if (message.lastEpoch !== 0) {
+      writer.uint32(16).uint64(message.lastEpoch);
+    }
+    if (message.lastLsn !== 0) {
+      writer.uint32(24).uint64(message.lastLsn);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: LogEnd): LogEnd {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseLogEnd();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.slot = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.lastEpoch = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.lastLsn = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
 function createBaseTransferStatus(): TransferStatus {
   return { slots: 0, bytesSent: 0, bytesLeft: 0, bytesPerSecond: 0 };
 }
@@ -4660,6 +4765,7 @@ function createBaseStatusReply(): StatusReply {
     followers: [],
     minInSync: 0,
     isMinInSyncAuto: undefined,
+    outOfSync: undefined,
     transferBytesPerSecond: 0,
     masters: [],
     mismatches: [],
@@ -4737,6 +4843,9 @@ export const StatusReply = {
     }
     if (message.isMinInSyncAuto !== undefined) {
       writer.uint32(384).bool(message.isMinInSyncAuto);
+    }
+    if (message.outOfSync !== undefined) {
+      LogEnds.encode(message.outOfSync, writer.uint32(394).fork()).ldelim();
     }
     if (message.transferBytesPerSecond !== 0) {
       writer.uint32(104).uint64(message.transferBytesPerSecond);
@@ -4944,6 +5053,13 @@ export const StatusReply = {
           }
 
           message.isMinInSyncAuto = reader.bool();
+          continue;
+        case 49:
+          if (tag !== 394) {
+            break;
+          }
+
+          message.outOfSync = LogEnds.decode(reader, reader.uint32(), message.outOfSync);
           continue;
         case 13:
           if (tag !== 104) {
