@@ -402,7 +402,10 @@ Deno.test("level: a node below the ring's level is refused, whether it is new or
     const refusal = decide({ ...view, registered }, answers);
     assert(refusal !== undefined && "candidate" in refusal, id);
     assertEquals(refusal.candidate.ref.id, id);
-    assertMatch(refusal.reason, /has feature level \d, .* only level 2; start the node with a newer version/);
+    assertMatch(
+      refusal.reason,
+      /has feature level \d+, .* only level 2; start the node with a newer version/,
+    );
     const duringUpgrade = decide({ ...view, ring: { ...view.ring, level: 2 }, registered }, answers);
     assert(duringUpgrade !== undefined && "slots" in duringUpgrade, id);
   }
