@@ -2,6 +2,7 @@
 
 import { ContentWriter } from "../core/bulk/content.ts";
 import { ttlOf } from "../core/bulk/entry.ts";
+import { MarkWriter } from "../core/bulk/export_marks.ts";
 import { presentIndexes, warnOfUnsavedIndexes } from "../core/bulk/indexes.ts";
 import { keyFields } from "../core/bulk/json.ts";
 import { entriesIn } from "../core/bulk/live_entries.ts";
@@ -39,7 +40,8 @@ UTF-8 go in "keyBase64" and "valueBase64"; "ttlMs" is the remaining TTL, if ther
 another Redis database than 0 has "db". A collection has "type" and its content in place of "value";
 a large one takes several lines, as does a long string. kv import reads the output.
 It is not a snapshot, as kv backup is: a key that exists throughout is printed exactly once.
-An export that fails after its first line prints a count and exits with 5.
+An export that fails after its first line prints a count and exits with 5. kv import
+recognizes an export that is cut off, by spaces in its first and its last line.
 
 --format rdb prints a snapshot of one moment instead, with expiry times and function libraries, which
 Redis 7.0 and later load; with TTLs on hash fields, Redis 7.4. It needs the right to read all keys,
@@ -94,7 +96,7 @@ was killed, run kv admin unseal.`,
     const bar = new Bar(io, io.progress === undefined || (db ?? 0) > 0 ? 0 : await client.count(prefix));
     const surroundings = { clock: systemClock, openScratch: openNameless };
     const contents = new ContentWriter();
-    let lines = 0;
+    const output = new MarkWriter((line) => io.out(line));
     let keys = 0;
     let expiring = 0;
     try {
@@ -105,17 +107,18 @@ was killed, run kv admin unseal.`,
         if (ttlMs !== undefined) expiring++;
         const name = keyFields(space, key);
         const nowMs = systemClock.wallMs();
-        for (const line of contents.lines(name, { value, part }, { ttlMs }, nowMs)) io.out(line);
-        lines++;
+        for (const line of contents.lines(name, { value, part }, { ttlMs }, nowMs)) output.write(line);
         if (part?.isLast ?? true) bar.show(++keys, keys);
       }
     } catch (cause) {
-      if (lines === 0 || !(cause instanceof KvError)) throw cause;
+      if (!output.hasLines || !(cause instanceof KvError)) throw cause;
+      output.end(false);
       const message = `the export is incomplete: it stopped after ${keys} keys. ${cause.message}`;
       throw new KvError("outcome-unknown", message, {}, { cause });
     } finally {
       bar.end();
     }
+    output.end(true);
     if (expiring > 0) {
       io.err(`${expiring} keys have a TTL, which will count from their import. kv backup keeps expiry times`);
     }

@@ -39,7 +39,8 @@ A collection appears whole or not at all. Keys that only this cluster has are na
 or else in all databases. For etcd and for a URL with /NUMBER, the default is database 0.
 
 FILE, or standard input, has the lines of kv export. At a wrong line kv names it and exits with 2. The
-lines before it have been put, and no later one. FILE may also be an RDB file of Redis or Valkey.
+lines before it have been put, and no later one. An export that is cut off fails in the same way,
+and --replace then deletes nothing. FILE may also be an RDB file of Redis or Valkey.
 It is checked whole before anything is put, and its function libraries come along.
 An append-only file, or the directory of one, replaces all that the cluster has.
 
@@ -146,7 +147,7 @@ async function importLines(context: Context, path: string): Promise<void> {
       options,
       client,
       { isWhole: false },
-      () => puts.run(target.entries(entriesOf(lines, io), reject)),
+      () => puts.run(target.entries(entriesOf(lines, io, options.replaces), reject)),
     );
     if (flags.boolean("replace") && puts.written + skipped.count === 0) {
       throw new UsageError(

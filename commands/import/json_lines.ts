@@ -3,6 +3,7 @@
 import { PART_FIELDS } from "../../core/bulk/collections/json.ts";
 import { ContentParser, type LineContent } from "../../core/bulk/content.ts";
 import { type Entry, expiryOf } from "../../core/bulk/entry.ts";
+import { MarkCounter } from "../../core/bulk/export_marks.ts";
 import { bytesField, FieldError, type Fields, fromLine, integerField } from "../../core/bulk/json.ts";
 import { sourceKeyOf } from "../../core/bulk/load.ts";
 import type { SourceKey } from "../../core/bulk/source.ts";
@@ -93,19 +94,23 @@ function unreadableAdvice(name: string, start: string): string | undefined {
 /**
  * Yields the key of each line that is not blank or a comment.
  *
+ * @param replaces whether the keys that the input lacks will be deleted
  * @throws InputError
  */
 export async function* entriesOf(
   batches: AsyncIterable<Line[]>,
   io: Pick<Io, "err">,
+  replaces: boolean,
 ): AsyncGenerator<SourceKey[]> {
   const ignored = new Set<string>();
+  const marks = new MarkCounter();
   using contents = new ContentParser(openNameless, systemClock);
   let entries: SourceKey[] = [];
   try {
     for await (const lines of batches) {
       for (const line of lines) {
         if (BLANK_OR_COMMENT.test(line.text())) continue;
+        marks.add(line.text());
         const ignore = (name: string) => {
           if (ignored.has(name) || ignored.size === IGNORED_FIELDS_NAMED_MAX) return;
           ignored.add(name);
@@ -125,10 +130,20 @@ export async function* entriesOf(
     if (contents.unfinished !== undefined) {
       throw new Error(`the input is cut off: its last line ${contents.unfinished}`);
     }
+    checkWhole(marks, replaces);
   } catch (cause) {
     yield entries;
     throw new InputError(messageOf(cause), { cause });
   }
+}
+
+/** Throws if the input has only a part of an export. No failure loses the first line, so that counts only for deletes. */
+function checkWhole({ missing }: MarkCounter, replaces: boolean): void {
+  if (missing === undefined || (missing === "first" && !replaces)) return;
+  throw new Error(
+    `the input is cut off: it lacks the ${missing} line of its export${replaces ? ", so nothing was deleted" : ""}. ` +
+      "Export again. If you have left lines out on purpose, let sed 's/ *}$/}/' remove the export's marks",
+  );
 }
 
 function entryOf(

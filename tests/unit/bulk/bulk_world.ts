@@ -237,6 +237,11 @@ export class MemoryCluster extends FakeClient {
   }
 }
 
+/** The lines of an export, without the spaces that mark its first and its last. */
+export function withoutMarks(lines: string): string {
+  return lines.replaceAll(/ {7,18}\}$/gm, "}");
+}
+
 /** How many of these a command prints depends on the machine's speed. */
 const PROGRESS_LINE = /^(\[.*\] +\d+ % +)?\d+ keys.*, \d+\/s/;
 

@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { createHash } from "node:crypto";
 import { gzipSync } from "node:zlib";
-import { MemoryCluster, tempDirectory } from "./bulk_world.ts";
+import { MemoryCluster, tempDirectory, withoutMarks } from "./bulk_world.ts";
 import { bytes, hasty } from "../commands/fake.ts";
 import { contentOf, drawKeys, readsOf, type TypedKey } from "./typed_keys.ts";
 import { spaceNumber } from "../../../core/platform/spaces.ts";
@@ -86,8 +86,8 @@ Deno.test("export: the lines of each type, and --db", async () => {
     '{"db":3,"key":"s","type":"set","members":["é"]}',
     '{"db":3,"key":"t","value":"2"}',
   ].map((line) => `${line}\n`);
-  assertEquals((await cluster.kv(["export"])).out, lines.join(""));
-  assertEquals((await cluster.kv(["export", "--db", "3"])).out, lines.slice(5).join(""));
+  assertEquals(withoutMarks((await cluster.kv(["export"])).out), lines.join(""));
+  assertEquals(withoutMarks((await cluster.kv(["export", "--db", "3"])).out), lines.slice(5).join(""));
   assertEquals((await cluster.kv(["export", "--db", "65536"])).code, 2);
   const target = new MemoryCluster();
   await target.kv(["import", "--db", "7", "--prefix", "p:"], lines.join(""));

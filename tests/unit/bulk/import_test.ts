@@ -1,7 +1,7 @@
 /** `kv export`, `kv import` of JSON lines, and the URLs of other sources. */
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { drawCluster, MemoryCluster, tempDirectory } from "./bulk_world.ts";
+import { drawCluster, MemoryCluster, tempDirectory, withoutMarks } from "./bulk_world.ts";
 import { fuzz } from "../fuzz.ts";
 import { destinationOf } from "../../../core/bulk/destination.ts";
 import { BulkPut } from "../../../core/bulk/put.ts";
@@ -184,7 +184,7 @@ Deno.test("export: the URL of a database is a prefix if keys begin with it", asy
   const cluster = new MemoryCluster().store("redis://known", "1");
   const { code, err } = await cluster.kv(["export", "etcd://u:sesame@127.0.0.1"]);
   assertEquals([code, err.includes("sesame")], [2, false]);
-  assertEquals((await cluster.kv(["export", "redis://"])).out, line("redis://known", "1"));
+  assertEquals(withoutMarks((await cluster.kv(["export", "redis://"])).out), line("redis://known", "1"));
 });
 
 Deno.test("import and restore: a file of Redis is named as one, with a way out", async () => {

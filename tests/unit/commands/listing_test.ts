@@ -105,7 +105,7 @@ Deno.test("export and import: all comes back, whatever the bytes; a wrong line i
   const client = await withKeys("a:1", "b");
   await client.put(new Uint8Array([97, 58, 255]), new Uint8Array([0, 255]));
   const { stdout } = await kv(client, ["export", "a:"]);
-  assertMatch(stdout, /^{"key":"a:1","value":"of a:1"}\n{"keyBase64":"[^"]+","valueBase64":"AP8="}\n$/);
+  assertMatch(stdout, /^{"key":"a:1","value":"of a:1" *}\n{"keyBase64":"[^"]+","valueBase64":"AP8=" *}\n$/);
   const other = new FakeClient();
   const { code, stderr } = await kv(other, ["import"], stdout);
   assertEquals([code, stderr, other.entries.size], [0, "2 keys were put\n", 2]);
