@@ -141,7 +141,9 @@ export async function* entriesOf(
 function checkWhole({ missing }: MarkCounter, replaces: boolean): void {
   if (missing === undefined || (missing === "first" && !replaces)) return;
   throw new Error(
-    `the input is cut off: it lacks the ${missing} line of its export${replaces ? ", so nothing was deleted" : ""}. ` +
+    `the input is cut off: it lacks the ${missing} line of its export${
+      replaces ? ", so nothing was deleted" : ""
+    }. ` +
       "Export again. If you have left lines out on purpose, let sed 's/ *}$/}/' remove the export's marks",
   );
 }

@@ -82,7 +82,9 @@ export async function databasesToList(client: Client): Promise<readonly number[]
   const ring = await client.ring();
   if (databasesOf(ring) === LOW_DATABASES) return ALL_LOW_DATABASES;
   try {
-    const sizes = await client.databases.sizes({ estimate: false, flush: false });
+    // A partial copy of a Redis is counted only for the flush by which its load replaces keys.
+    const flush = ring.following?.isPartial === true;
+    const sizes = await client.databases.sizes({ estimate: false, flush });
     return sizes.flatMap((_, db) => db);
   } catch (error) {
     if (!(error instanceof KvError && error.code === "forbidden")) throw error;

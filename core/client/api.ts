@@ -210,6 +210,8 @@ export interface SnapshotSink {
   /** Whether the sink can take more rows. While it returns false, the owners stop sending after a few more replies. */
   hasRoom?(): boolean;
   readonly continuity?: Continuity;
+  /** Whether the sink takes a cut at which the cluster has only a part of the Redis that it follows. */
+  readonly takesPartialCopy?: boolean;
 }
 
 export interface LockOptions extends CallOptions {

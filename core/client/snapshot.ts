@@ -8,6 +8,7 @@ import { findCut } from "./snapshot/cut.ts";
 import { Mirror } from "./snapshot/mirror.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { CUT_PATIENCE_MS } from "../platform/timing.ts";
+import { checkWholeCopy } from "../ring/following.ts";
 
 const CHECK_PERIOD_MS = 50;
 /** How long each successive attempt at a cut may hold writes. The last attempts are for slow disks and networks. */
@@ -40,9 +41,12 @@ export async function takeSnapshot(
   const mirror = new Mirror(context, sink, ring);
   const reachCut = ring.slots.length === 1 ? cutInStream : cutByHolds;
   const needs: HoldNeeds = { leastMs: 0 };
+  const checkCopy = () => sink.takesPartialCopy || checkWholeCopy(source.current);
   try {
     for (;;) {
+      checkCopy();
       const cut = await reachCut(context, mirror, needs);
+      checkCopy();
       if (sink.atCut === undefined || !await followUntil(context, mirror, sink.atCut(cut))) return;
     }
   } finally {

@@ -16,6 +16,8 @@ import type { Call, Caller, Clock, Services } from "../platform/ports.ts";
 import { ALL_LOW_DATABASES, checkDatabase, isHighDatabase } from "../platform/spaces.ts";
 import type { SlotClocks } from "../replication/slot_clocks.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
+import { checkWholeCopy } from "../ring/following.ts";
+import type { Ring } from "../ring/ring.ts";
 import { checkSlots } from "../ring/keys.ts";
 import { databases } from "../rpc/messages.ts";
 import type { Engine } from "../storage/engine.ts";
@@ -38,6 +40,7 @@ const EMPTY = new Uint8Array(0);
 
 /** The part of `Ownership` that scans and key counts need. */
 type ScannedSlots = {
+  readonly ring?: Ring | undefined;
   ownerAt(slot: number): Pick<SlotOwner, "checkServing" | "confirm">;
   readonly clocks: Pick<SlotClocks, "now">;
 };
@@ -95,6 +98,7 @@ export class Databases {
       }
       if (page.isFull(clock.monotonicMs())) break;
     }
+    checkWholeCopy(this.slots.ring);
     return page;
   }
 
@@ -109,6 +113,8 @@ export class Databases {
       (slot) => estimate ? undefined : this.settle(slot, { space: db }, isWanted),
     );
     for (const slot of flush && !estimate ? ready : []) await this.#swept(slot, db, isWanted);
+    // INFO and the load itself count what has arrived so far.
+    if (!estimate && !flush) checkWholeCopy(this.slots.ring);
     const high = new Set(ready.flatMap((slot) => engine.slot(slot).highDatabases()));
     if (db !== undefined && isHighDatabase(db)) high.add(db);
     const dbs = [...ALL_LOW_DATABASES, ...high];

@@ -8,6 +8,7 @@ import { bytesFromBinary } from "../platform/bytes.ts";
 import type { Caller, Incoming, Outgoing, Services } from "../platform/ports.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
+import { checkWholeCopy } from "../ring/following.ts";
 import { checkSlots } from "../ring/keys.ts";
 import { asKvError } from "../rpc/errors.ts";
 import { kv } from "../rpc/messages.ts";
@@ -33,7 +34,7 @@ const PAGED_AT_ONCE_BYTES = 8 << 20;
 const EMPTY = new Uint8Array(0);
 
 /** The part of `Ownership` that a dump needs. */
-type DumpedSlots = Pick<Ownership, "owned"> & {
+type DumpedSlots = Pick<Ownership, "owned"> & Partial<Pick<Ownership, "ring">> & {
   ownerAt(slot: number): Pick<SlotOwner, "checkServing" | "confirm">;
 };
 
@@ -82,6 +83,7 @@ export class DumpStream implements Incoming<DumpRequest> {
     let bytes = 0;
     const pacer = new Pacer(clock, TURN_MS);
     for (const slot of slots.length > 0 ? slots : [...this.slots.owned]) {
+      checkWholeCopy(this.slots.ring);
       using stack = new DisposableStack();
       for (const { key, value, version } of await this.#freeze(slot, stack)) {
         if (key.length > 0 && this.caller.refusal("read", key) === undefined) {

@@ -14,6 +14,7 @@ import type { Call, Caller, Services } from "../platform/ports.ts";
 import { checkDatabase } from "../platform/spaces.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
+import { checkWholeCopy } from "../ring/following.ts";
 import { checkSlots, slotOfBytes } from "../ring/keys.ts";
 import { asKvError, errorToDetail } from "../rpc/errors.ts";
 import { databases, kv } from "../rpc/messages.ts";
@@ -54,13 +55,14 @@ const EMPTY = new Uint8Array(0);
 const DIRECTORY = { type: "", version: 0, ttlMs: 0, bytes: 0, value: EMPTY };
 
 /** The part of `Ownership` that lists need. */
-type ListedSlots = Pick<Ownership, "owned"> & {
+type ListedSlots = Pick<Ownership, "owned"> & Partial<Pick<Ownership, "ring">> & {
   ownerAt(slot: number): Pick<SlotOwner, "checkServing" | "confirm" | "wireTtlMs">;
 };
 
 /**
  * Lists and counts the keys of the slots that this node owns. An expired key is included until its delete commits.
  * List and Count see database 0 only. A count includes collections; a list has them on request.
+ * While the copy of a Redis is partial, only names are given out: by them its load finds the keys to replace.
  */
 export class Lists {
   constructor(
@@ -82,6 +84,7 @@ export class Lists {
     await this.#sort(asked, call);
     await this.#settle(asked, from, until, call);
     await this.#confirm(asked);
+    if (!request.keysOnly) checkWholeCopy(this.slots.ring);
     const { entries, next } = this.#page(request, asked, from, until);
     const refused = this.#checkServing(asked);
     const given = entries.filter(({ slot }) => !refused.has(slot)).map(({ entry }) => entry);
@@ -93,6 +96,7 @@ export class Lists {
     await this.#sort(asked, call);
     await this.#settle(asked, from, until, call);
     await this.#confirm(asked);
+    checkWholeCopy(this.slots.ring);
     const counts = new Map<number, number>();
     for (const slot of asked.slots) {
       asked.attempt(
@@ -113,6 +117,7 @@ export class Lists {
     await this.#sort(asked, call, request.db);
     await this.#settle(asked, browsing.span.from, browsing.span.until, call, request.db);
     await this.#confirm(asked);
+    if (request.values) checkWholeCopy(this.slots.ring);
     const page = this.#foldedPage(request, browsing, asked);
     const refused = this.#checkServing(asked);
     const entries: BrowsedEntry[] = [];
@@ -139,6 +144,7 @@ export class Lists {
     const asked = this.#owned([slot]);
     await this.#settle(asked, name, `${name}\0`, call, db);
     await this.#confirm(asked);
+    if (value) checkWholeCopy(this.slots.ring);
     const entries: BrowsedEntry[] = [];
     asked.attempt(slot, () => {
       const row = this.engine.rowInfo(slot, db, name);

@@ -141,6 +141,12 @@ export function readOnlyError(source: string): KvError {
   return new KvError("refused", readOnlyText(source), { reason: "read-only" });
 }
 
+/** The message that refuses a read while the cluster has only a part of the Redis at `source`. Libraries know its start. */
+export function partialCopyText(source: string): string {
+  return `Redis is loading the dataset in memory: kv has only a part of the keys of ${source} so far. ` +
+    "Try again later, or run kv import --unfollow";
+}
+
 /** The result of `attempt`, or undefined if it throws. For steps whose failure does no harm. */
 export function quietly<T>(attempt: () => T): T | undefined {
   try {

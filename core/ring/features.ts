@@ -19,3 +19,8 @@ export function hasBriefHeartbeats({ level }: { readonly level: number }): boole
 export function countsNodes({ level }: { readonly level: number }): boolean {
   return level >= 10;
 }
+
+/** Whether the ring may say that the copy of a followed Redis is partial, and which servers the cluster has followed. */
+export function recordsFollowing({ level }: { readonly level: number }): boolean {
+  return level >= 10;
+}

@@ -53,7 +53,10 @@ export function loadingRefusal(
   );
 }
 
-/** Whether the error is, or wraps, a client's {@link loadingRefusal}. Redis clients get it as `-LOADING`. */
+/**
+ * Whether the error is, or wraps, a client's {@link loadingRefusal}, or the refusal of a read from a partial copy.
+ * Redis clients get it as `-LOADING`.
+ */
 export function isLoadingRefusal(error: KvError): boolean {
-  return error.code === "unavailable" && reasonOf(error) === "loading";
+  return (error.code === "unavailable" || error.code === "refused") && reasonOf(error) === "loading";
 }

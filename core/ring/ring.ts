@@ -63,6 +63,8 @@ export interface Ring {
   readonly databases?: number | undefined;
   /** The Redis of which the cluster is a replica, while it is one. */
   readonly following?: Following | undefined;
+  /** The latest servers that the cluster has followed, separated by spaces. See `following.ts`. */
+  readonly followed?: string | undefined;
   /** The state of the archive. The field is present once the cluster has had one. */
   readonly archiving?: Archiving | undefined;
   /** The state of `kv export --final`, while the cluster is moving or has moved by it. See `seal.ts`. */

@@ -11,6 +11,7 @@ import { CommandError } from "../keyspace/protocol/reply.ts";
 import { readBinary } from "../platform/bytes.ts";
 import { KvError, reasonOf } from "../platform/errors.ts";
 import type { World } from "../platform/ports.ts";
+import { recordsFollowing } from "../ring/features.ts";
 import { OTHER_WRITER } from "../ring/following.ts";
 import type { SetFollowingRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type { Completion, Replay } from "../../proto/gen/kv/v1/redis.ts";
@@ -131,10 +132,15 @@ export class Replayer {
   #stored = "";
   #writer: string;
   /**
-   * The ID under which this replayer has asked to become the cluster's only writer, while the outcome is unknown. The
+   * Whether the ring, as long as it names `#writer`, says that the copy is partial. It says so before a key goes, and
+   * until all are back.
+   */
+  #isPartial: boolean;
+  /**
+   * The entry with which this replayer has asked to become the cluster's only writer, while the outcome is unknown. The
    * next {@link takeOver} uses it again.
    */
-  #proposed: string | undefined;
+  #proposed: Following | undefined;
 
   /**
    * Creates a replayer, which applies a followed Redis's stream to the cluster. It may write only after {@link
@@ -151,6 +157,7 @@ export class Replayer {
     replaced: Following | undefined,
   ) {
     this.#writer = replaced?.writer ?? "";
+    this.#isPartial = replaced?.isPartial === true;
   }
 
   get writer(): string {
@@ -166,20 +173,32 @@ export class Replayer {
    * fences off all earlier units, including its own.
    */
   async takeOver(): Promise<void> {
-    const writer = this.#proposed ??= this.parts.random.uuid();
     const isFirst = this.#writer === "";
-    try {
-      await changeRing(this.parts, { following: { ...this.role, writer }, replaces: this.#writer });
-    } catch (error) {
-      this.isReplaced = reasonOf(error) === "other-writer";
-      throw error;
-    }
-    this.#writer = writer;
-    this.#proposed = undefined;
+    await this.#renewWriter(this.#isPartial);
     this.#stored = await storedText(this.parts.backend);
     // Clients have written since the cluster last followed, so a checkpoint that a lost write has left is void.
     if (isFirst && this.#stored !== "") await this.#swap("", 0, []);
     this.isSettled = true;
+  }
+
+  /** Enters a new ID into the ring. `isPartial` changes only with the ID, so that no late request can undo a change. */
+  async #renewWriter(isPartial: boolean): Promise<void> {
+    const { role, parts } = this;
+    const following = this.#proposed ??= {
+      ...role,
+      writer: parts.random.uuid(),
+      ...isPartial && { isPartial },
+    };
+    try {
+      await changeRing(parts, { following, replaces: this.#writer });
+    } catch (error) {
+      this.isSettled = false;
+      this.isReplaced = reasonOf(error) === "other-writer";
+      throw error;
+    }
+    this.#writer = following.writer;
+    this.#isPartial = following.isPartial === true;
+    this.#proposed = undefined;
   }
 
   /** Waits until the ring no longer names this writer. Resolves with what it says instead. */
@@ -191,8 +210,9 @@ export class Replayer {
   }
 
   /** Lets the next {@link takeOver} replace the switch that has fenced this writer off. */
-  reclaimFrom({ writer }: Following): void {
+  reclaimFrom({ writer, isPartial = false }: Following): void {
     this.#writer = writer;
+    this.#isPartial = isPartial;
     this.#proposed = undefined;
     this.isReplaced = false;
   }
@@ -200,10 +220,15 @@ export class Replayer {
   /**
    * Runs commands of the followed Redis, and atomically applies `change` to the stored checkpoint of its stream. Only
    * one commit may be in flight at a time. Resolves with warnings of the search indexes that are left out.
+   * Owners refuse reads before a checkpoint says that the copy is partial, and answer them before one says otherwise.
    */
-  commit(change: PsyncCheckpoint, db = 0, calls: readonly Args[] = []): Promise<string[]> {
+  async commit(change: PsyncCheckpoint, db = 0, calls: readonly Args[] = []): Promise<string[]> {
     const next = { ...this.checkpoint, ...change, atMs: Math.floor(this.parts.clock.wallMs()) };
-    return this.#swap(JSON.stringify(next).replaceAll(/[^ -~]/g, "?"), db, calls, next.jsonDialect);
+    const { isPartial = false } = next;
+    if (isPartial !== this.#isPartial && recordsFollowing(await this.parts.client.ring())) {
+      await this.#renewWriter(isPartial);
+    }
+    return await this.#swap(JSON.stringify(next).replaceAll(/[^ -~]/g, "?"), db, calls, next.jsonDialect);
   }
 
   /**

@@ -2,9 +2,10 @@
 
 import type { ServerParts } from "./parts.ts";
 import type { Client } from "../client/api.ts";
-import { messageOf } from "../platform/errors.ts";
+import { KvError, messageOf } from "../platform/errors.ts";
 import type { Endpoint } from "../remote/endpoint.ts";
 import type { PsyncPorts } from "../remote/replicaof/ports.ts";
+import { followedBy } from "../ring/following.ts";
 import { ownerAddress } from "../ring/ring.ts";
 import { isOutage, Replayer } from "../router/replay.ts";
 import type { Following } from "../../proto/gen/kv/v1/ring.ts";
@@ -21,6 +22,14 @@ export interface Upstream {
    */
   openPorts(): Promise<PsyncPorts | undefined>;
   endpointOf(source: string): Endpoint;
+}
+
+function hasOwnData(source: string, content: string): KvError {
+  return new KvError(
+    "refused",
+    `replicaof names ${source}, whose data would replace the ${content} that kv has. Start without that ` +
+      "directive. To replace the data, then send the command REPLICAOF",
+  );
 }
 
 /**
@@ -67,8 +76,8 @@ export class PsyncReplica {
   }
 
   /**
-   * Makes the cluster follow the directive's source. Resolves with false if the caller must try again. A cluster with
-   * data ignores the directive: one that was forgotten after the switch must not delete what has been written since.
+   * Makes the cluster follow the directive's source. Resolves with false if the caller must try again. The directive
+   * never deletes data: one that was forgotten after the switch is ignored, and any other stops the start.
    */
   async #applyDirective(): Promise<boolean> {
     const { node, tell } = this.parts;
@@ -90,11 +99,16 @@ export class PsyncReplica {
       const content = following === undefined ? await contentOf(parts) : undefined;
       if (content === undefined) {
         await replayer.takeOver();
-      } else {
-        tell(
-          `warning: replicaof is ignored, since kv has ${content} of its own. The command REPLICAOF replaces them`,
-        );
+        return true;
       }
+      const latest = await parts.client.admin.latestRing();
+      // Another machine has begun to follow, and the content may be its work.
+      if (latest.following !== undefined) return false;
+      if (!followedBy(latest).includes(source)) throw hasOwnData(source, content);
+      tell(
+        `warning: replicaof is ignored, since kv has ${content} of its own, and has ended following ${source}. ` +
+          "Remove the line. The command REPLICAOF replaces the data",
+      );
       return true;
     } catch (error) {
       if (isOutage(error) || replayer.isReplaced) return false;

@@ -108,6 +108,7 @@ export class BaseWriter {
         added();
       },
       setClocks: () => {},
+      takesPartialCopy: true,
       hasRoom: () => this.#closedParts - this.#parts.length < WAITING_PARTS_MAX,
       atCut: async (cut) => {
         this.#closePart();

@@ -191,6 +191,7 @@ export class Recorder {
       put: (slot, row) => this.#round!.put(slot, row),
       delete: (slot, space, key, hasExpired) => this.#round!.delete(slot, space, key, hasExpired),
       setClocks: () => {},
+      takesPartialCopy: true,
       hasRoom: () => !this.appender.isFull,
       atCut: (cut) => this.#atCut(cut, scope.signal),
       continuity: {

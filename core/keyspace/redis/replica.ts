@@ -1,7 +1,7 @@
 /** How units run while the cluster follows a Redis: those that replay its commands, and those of clients. */
 
 import { bytesFromBinary } from "../../platform/bytes.ts";
-import { readOnlyText } from "../../platform/errors.ts";
+import { partialCopyText, readOnlyText } from "../../platform/errors.ts";
 import { excerpt } from "../../platform/text.ts";
 import { type Context, Refusal, rowsWith } from "../context.ts";
 import { type RowHead, RowType, Space } from "../rows.ts";
@@ -13,6 +13,7 @@ import { runUnit } from "./session.ts";
 import { commandNamed } from "./table.ts";
 import { keysOfCall } from "./unit.ts";
 import type { Completion, RedisUnit, Replay } from "../../../proto/gen/kv/v1/redis.ts";
+import type { Following } from "../../../proto/gen/kv/v1/ring.ts";
 
 /**
  * The key of the row in `Space.System` that records how far another Redis has been replayed. It exists only while the
@@ -23,9 +24,9 @@ const ERROR_MARK = "-".charCodeAt(0);
 
 /**
  * Returns the context for a client's unit while the cluster follows a Redis. It refuses writes, and hides expired keys,
- * which only the source deletes.
+ * which only the source deletes. While the copy is partial, it refuses reads too.
  */
-export function asReplica(context: Context, source: string): Context {
+export function asReplica(context: Context, { source, isPartial }: Following): Context {
   const { rows } = context;
   const live = <R extends RowHead>(space: number, key: string, row: R | undefined) =>
     row?.expiresAtMs && row.expiresAtMs < rows.clock(space, key).latestMs ? undefined : row;
@@ -37,8 +38,11 @@ export function asReplica(context: Context, source: string): Context {
       head: (space, key) => live(space, key, rows.head(space, key)),
     }),
     onCall: (db, args) => {
-      if (commandNamed(args[0])?.flags.includes("write")) {
-        throw new Refusal("refused", readOnlyText(source), "read-only");
+      const command = commandNamed(args[0]);
+      if (command?.flags.includes("write")) throw new Refusal("refused", readOnlyText(source), "read-only");
+      // The function libraries are whole, and each call of a script is checked by itself.
+      if (isPartial && command?.flags.includes("readonly") && command.group !== "scripting") {
+        throw new Refusal("refused", partialCopyText(source), "loading");
       }
       context.onCall?.(db, args);
     },

@@ -10,6 +10,7 @@ import type { Config } from "../../platform/config.ts";
 import { KvError, readOnlyError } from "../../platform/errors.ts";
 import { KEY_BYTES_MAX, TTL_MS_MAX } from "../../platform/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
+import { partialCopyFault } from "../../ring/following.ts";
 import { slotOfHashed } from "../../ring/keys.ts";
 import { packedKey } from "../../storage/packed_key.ts";
 import type { CommitWaiter } from "../../replication/appender.ts";
@@ -130,7 +131,7 @@ export class Executor {
 
   /** Why the key cannot be read; undefined if it can. */
   readFault(key: Uint8Array): KvError | undefined {
-    return keyFault(key, KEY_BYTES_MAX);
+    return keyFault(key, KEY_BYTES_MAX) ?? partialCopyFault(this.ownership.ring);
   }
 
   /** Why the write is refused whatever the key holds; undefined if it is not. */

@@ -80,7 +80,7 @@ export class RunnableRedisUnit implements RunnableUnit {
     if (recorder !== undefined) context = recorder.context;
     const stopwatch = this.stopwatch = this.times?.sample(unit);
     if (stopwatch !== undefined) context = withStopwatch(context, stopwatch);
-    if (context.following !== undefined) context = asReplica(context, context.following.source);
+    if (context.following !== undefined) context = asReplica(context, context.following);
     const rows = unit.awaited && withoutOtherTypes(context.rows, calls[0] ?? [], unit.awaited);
     const result = runUnit(
       rows === undefined ? context : { ...context, rows },

@@ -12,6 +12,7 @@ import { KvError } from "../../platform/errors.ts";
 import { counter, gauge, type Metric } from "../../platform/metrics.ts";
 import type { Call, Caller, Cancel, Services, World } from "../../platform/ports.ts";
 import { Serial } from "../../platform/serial.ts";
+import { checkWholeCopy } from "../../ring/following.ts";
 import { checkSlots } from "../../ring/keys.ts";
 import { ownerAddress } from "../../ring/ring.ts";
 import { databases } from "../../rpc/messages.ts";
@@ -157,6 +158,7 @@ export class SearchService {
   ): Promise<SearchReply> {
     if (ticket !== 0) return this.#firstPart(this.#take(ticket, caller), caller);
     checkSlots(slots, this.#parts.engine.options.settings.msn);
+    checkWholeCopy(this.#parts.ownership.ring);
     this.#questions++;
     const encode = (answer: Answer<object>) => {
       const work = new SlicedWork(this.#parts);

@@ -98,6 +98,8 @@ export class DirectReader {
   ): DirectReply | ForwardReason {
     const { clock, engine } = this.parts;
     const owner = this.home?.parts.owner;
+    // Only the owners are sure to hear that a copy becomes partial, before its keys go.
+    if (owner === undefined && this.#context.following !== undefined) return "other";
     const wallMs = clock.wallMs();
     if (owner !== undefined && !owner.canServeAt(nowMs)) return "no_lease";
     this.#rows.beginUnit(nowMs, wallMs, unit.onlyInspects?.() !== true, followed);

@@ -1,8 +1,11 @@
 /** The real follower between a modelled Redis and a simulated cluster. */
 
-import { assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { Migration } from "../../sim/following/migration.ts";
 import { runFollowingSeed } from "../../sim/following/run.ts";
+import { messageOf } from "../../../core/platform/errors.ts";
+import { RedisCalls } from "../../../core/router/calls.ts";
+import { Replayer, unfollow } from "../../../core/router/replay.ts";
 
 async function following(seed: number): Promise<Migration> {
   const migration = new Migration(seed);
@@ -54,6 +57,59 @@ Deno.test("following: only a restart of the source or an overflow of its backlog
   for (let i = 0; i < 500; i++) primary.write();
   await migration.expectEqual();
   assertEquals(counts.get("the backlog has overflowed"), 1);
+});
+
+Deno.test("following: during a new snapshot, a key that stays reads as itself or as LOADING", async () => {
+  for (const seed of [2, 3]) {
+    const migration = await following(seed);
+    const { primary, parts: { client, backend } } = migration;
+    const call = new RedisCalls(client, backend).callIn(0);
+    primary.dataset.databases[0]!.set("stays", 7);
+    primary.restart();
+    await migration.expectEqual();
+    const { snapshots } = primary;
+    const replies = new Set<string>();
+    primary.restart();
+    while (primary.snapshots === snapshots || !primary.isReplicaCurrent) {
+      const reply = await migration.finish(call("GET", "stays").then(String, messageOf));
+      replies.add(reply.split(" ")[0]!);
+    }
+    assertEquals([...replies].sort(), ["7", "LOADING"]);
+    await migration.expectEqual();
+  }
+});
+
+Deno.test("following: a partial copy refuses every kind of read, under each writer, until the following ends", async () => {
+  const migration = new Migration(3);
+  await migration.untilWhole();
+  const { parts, parts: { client, backend } } = migration;
+  const role = { source: "old:6379", runner: "import" } as const;
+  const first = new Replayer(parts, role, undefined);
+  await migration.finish(first.takeOver());
+  await migration.finish(first.commit({ isPartial: true }));
+  const { following } = await migration.finish(client.ring());
+  await migration.finish(new Replayer(parts, role, following).takeOver());
+  const call = new RedisCalls(client, backend).callIn(0);
+  const ignore = () => {};
+  const reads: (() => Promise<unknown>)[] = [
+    () => call("MGET", "a", "b"),
+    () => call("EVAL_RO", "return redis.pcall('GET', KEYS[1])", "1", "a"),
+    () => client.get("a"),
+    () => client.count(""),
+    () => Array.fromAsync(client.list("")),
+    () => client.databases.sizes({ estimate: false, flush: false }),
+    () => client.snapshot({ clear: ignore, put: ignore, delete: ignore, setClocks: ignore }),
+  ];
+  for (const read of reads) {
+    await assertRejects(
+      () => migration.finish(read()),
+      Error,
+      "only a part of the keys of old:6379",
+      `${read}`,
+    );
+  }
+  assert((await migration.finish(unfollow(parts)))?.isPartial);
+  for (const read of reads) await migration.finish(read());
 });
 
 Deno.test("following: through random faults, no write is lost or doubled", async () => {

@@ -1,6 +1,6 @@
 /** What the directives of `kv server`, and a load, do to the settings of the cluster. */
 
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { type DeclaredMaxmemory, MaxmemoryDirectives } from "../../../core/server/maxmemory.ts";
 import { PsyncReplica } from "../../../core/server/replica.ts";
 import { recordingIo } from "../commands/fake.ts";
@@ -99,6 +99,30 @@ Deno.test("replicaof: a follower's directive does not move the cluster to anothe
   const parts = { ...follower.world!, node: follower.program!, directory: "", isAlone: false };
   await run(new PsyncReplica(upstream, { ...parts, connect: unused, tell: io.err }).start());
   assertMatch(io.stderr(), /replicaof is ignored, since the cluster follows 127.0.0.1:2/);
+});
+
+Deno.test("replicaof: a cluster with keys refuses the directive, unless it has followed that source", async () => {
+  const { stage, run, client } = await cluster({ msn: 1 });
+  await run(client.put("a", "1"));
+  const following = { source: "127.0.0.1:2", writer: "writer", runner: "import" };
+  await run(client.admin.setFollowing({ following, replaces: "" }));
+  await run(client.admin.setFollowing({ replaces: "writer" }));
+  await stage.pass(1000);
+  const owner = stage.ownerOf("a");
+  const io = recordingIo();
+  const unused = () => {
+    throw new Error("it connects to Redis");
+  };
+  client.close = () => {};
+  const parts = { ...owner.world!, node: owner.program!, directory: "", isAlone: false, tell: io.err };
+  const start = (declared: string) => {
+    const upstream = { declared, openPorts: unused, endpointOf: unused };
+    return run(new PsyncReplica(upstream, { ...parts, connect: () => Promise.resolve(client) }).start());
+  };
+  await assertRejects(() => start("127.0.0.1:1"), Error, "would replace the 1 keys that kv has");
+  await start("127.0.0.1:2");
+  assertMatch(io.stderr(), /replicaof is ignored, since kv has 1 keys/);
+  await run(client.put("a", "2"));
 });
 
 Deno.test("maxmemory: loaded data get the share of the limit that they had in Redis", () => {

@@ -294,6 +294,10 @@ export interface Ring {
   following?:
     | Following
     | undefined;
+  /** The latest servers that the cluster has followed, as HOST:PORT, separated by spaces. The latest comes last. */
+  followed?:
+    | string
+    | undefined;
   /** Redis' notify-keyspace-events, once CONFIG SET has changed it. */
   keyspaceEvents?:
     | string
@@ -390,6 +394,8 @@ export interface Following {
    * "switch": REPLICAOF NO ONE waits for the import's last survey of a Redis Cluster.
    */
   runner: string;
+  /** The cluster has only a part of the source's keys, and refuses reads. It changes only with the writer. */
+  isPartial?: boolean | undefined;
 }
 
 /** The cluster serves only its loader, and neither evicts nor archives. */
@@ -2056,6 +2062,7 @@ function createBaseRing(): Ring {
     versionsAbove: 0,
     maxmemory: undefined,
     following: undefined,
+    followed: undefined,
     keyspaceEvents: undefined,
     passwords: undefined,
     loginHistory: undefined,
@@ -2130,6 +2137,9 @@ export const Ring = {
     }
     if (message.following !== undefined) {
       Following.encode(message.following, writer.uint32(202).fork()).ldelim();
+    }
+    if (message.followed !== undefined) {
+      writer.uint32(1050).string(message.followed);
     }
     if (message.keyspaceEvents !== undefined) {
       writer.uint32(210).string(message.keyspaceEvents);
@@ -2319,6 +2329,13 @@ export const Ring = {
 
           message.following = Following.decode(reader, reader.uint32(), message.following);
           continue;
+        case 131:
+          if (tag !== 1050) {
+            break;
+          }
+
+          message.followed = reader.string();
+          continue;
         case 26:
           if (tag !== 210) {
             break;
@@ -2443,6 +2460,7 @@ export const Ring = {
       versionsAbove: isSet(object.versionsAbove) ? globalThis.Number(object.versionsAbove) : 0,
       maxmemory: isSet(object.maxmemory) ? Maxmemory.fromJSON(object.maxmemory) : undefined,
       following: isSet(object.following) ? Following.fromJSON(object.following) : undefined,
+      followed: isSet(object.followed) ? globalThis.String(object.followed) : undefined,
       keyspaceEvents: isSet(object.keyspaceEvents) ? globalThis.String(object.keyspaceEvents) : undefined,
       passwords: isSet(object.passwords) ? Passwords.fromJSON(object.passwords) : undefined,
       loginHistory: isSet(object.loginHistory) ? LoginHistory.fromJSON(object.loginHistory) : undefined,
@@ -2521,6 +2539,9 @@ export const Ring = {
     }
     if (message.following !== undefined) {
       obj.following = Following.toJSON(message.following);
+    }
+    if (message.followed !== undefined) {
+      obj.followed = message.followed;
     }
     if (message.keyspaceEvents !== undefined) {
       obj.keyspaceEvents = message.keyspaceEvents;
@@ -2753,7 +2774,7 @@ export const Maxmemory = {
 };
 
 function createBaseFollowing(): Following {
-  return { source: "", writer: "", runner: "" };
+  return { source: "", writer: "", runner: "", isPartial: undefined };
 }
 
 export const Following = {
@@ -2766,6 +2787,9 @@ export const Following = {
     }
     if (message.runner !== "") {
       writer.uint32(26).string(message.runner);
+    }
+    if (message.isPartial !== undefined) {
+      writer.uint32(32).bool(message.isPartial);
     }
     return writer;
   },
@@ -2798,6 +2822,13 @@ export const Following = {
 
           message.runner = reader.string();
           continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.isPartial = reader.bool();
+          continue;
       }
       reader.skip(tag);
     }
@@ -2810,6 +2841,7 @@ export const Following = {
       source: isSet(object.source) ? globalThis.String(object.source) : "",
       writer: isSet(object.writer) ? globalThis.String(object.writer) : "",
       runner: isSet(object.runner) ? globalThis.String(object.runner) : "",
+      isPartial: isSet(object.isPartial) ? globalThis.Boolean(object.isPartial) : undefined,
     };
   },
 
@@ -2823,6 +2855,9 @@ export const Following = {
     }
     if (message.runner !== "") {
       obj.runner = message.runner;
+    }
+    if (message.isPartial !== undefined) {
+      obj.isPartial = message.isPartial;
     }
     return obj;
   },
