@@ -6,6 +6,7 @@ import { MarkWriter } from "../core/bulk/export_marks.ts";
 import { presentIndexes, warnOfUnsavedIndexes } from "../core/bulk/indexes.ts";
 import { keyFields } from "../core/bulk/json.ts";
 import { entriesIn } from "../core/bulk/live_entries.ts";
+import { selectionOf } from "../core/bulk/selection.ts";
 import { verboseFlag } from "./bulk/options.ts";
 import { exportRdb } from "./export/rdb.ts";
 import { Bar } from "./framework/bar.ts";
@@ -55,7 +56,8 @@ Versions, users and settings are not copied.
 --follow --final moves the cluster while clients still write, and reads back each key that it copies.
 When it has caught up, it seals the cluster, which then refuses writes. It copies the rest, and exits
 with 0: switch the clients then. A target that is kv gets the users and settings that it lacks, and
-gives out only higher versions than this cluster has. The export names each user, password and token
+gives out only higher versions than this cluster has. Any target loses the users, passwords and
+rights that this cluster has revoked, or the move is called off. The export names the other logins
 that only the target has; --replace-users removes them, except for the export's own login.
 After a failure or Ctrl-C it unseals the cluster, and exits with 4, or with 1 if keys differ. If it
 was killed, run kv admin unseal.`,
@@ -96,7 +98,7 @@ was killed, run kv admin unseal.`,
     const bar = new Bar(io, io.progress === undefined || (db ?? 0) > 0 ? 0 : await client.count(prefix));
     const surroundings = { clock: systemClock, openScratch: openNameless };
     const contents = new ContentWriter();
-    const output = new MarkWriter((line) => io.out(line));
+    const output = new MarkWriter((line) => io.out(line), selectionOf({ prefix, db }));
     let keys = 0;
     let expiring = 0;
     try {

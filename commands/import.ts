@@ -147,7 +147,7 @@ async function importLines(context: Context, path: string): Promise<void> {
       options,
       client,
       { isWhole: false },
-      () => puts.run(target.entries(entriesOf(lines, io, options.replaces), reject)),
+      () => puts.run(target.entries(entriesOf(lines, io, options.replaces ? scope : undefined), reject)),
     );
     if (flags.boolean("replace") && puts.written + skipped.count === 0) {
       throw new UsageError(

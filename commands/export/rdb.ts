@@ -8,6 +8,7 @@ import { type Context, ExitCode, UsageError } from "../framework/command.ts";
 import type { Scope } from "../../core/bulk/listing.ts";
 import { writeRdb } from "../../core/bulk/rdb/snapshot.ts";
 import { ScratchFile } from "../../core/bulk/scratch_file.ts";
+import { selectionOf } from "../../core/bulk/selection.ts";
 import { openNameless } from "../../core/platform/disk.ts";
 import { systemClock } from "../../core/platform/system.ts";
 
@@ -30,6 +31,7 @@ export async function exportRdb(context: Context, { prefix, db }: Scope): Promis
     warn: (text) => io.err(`warning: ${text}`),
     pacer: new Pacer(systemClock, SLICE_MS),
     isWanted: ({ space, key }) => space === (db ?? space) && prefix.every((byte, i) => key[i] === byte),
+    selection: selectionOf({ prefix, db }),
     out: (bytes) => io.out(bytes),
     progress: (read, written) => bar.show(Math.min(read, total) + written, written || read),
   }).finally(() => bar.end());

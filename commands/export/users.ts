@@ -1,19 +1,23 @@
 /** Brings the users of a cluster to the target of its move, and names or removes the rights that only the target has. */
 
+import { isOpen, isShownAs, type Listed, passwordsIn, passwordsOnlyIn } from "./acl_lines.ts";
+import { hasRevoked, type Revoked, revokedIn } from "./revoked.ts";
 import { defaultUserOf } from "../../core/acl/passwords.ts";
-import { Acl, lineOf } from "../../core/acl/rules.ts";
+import { Acl } from "../../core/acl/rules.ts";
 import { wholeUserRule } from "../../core/acl/whole_user.ts";
 import { isSameUser } from "../../core/bulk/backup/users.ts";
 import { binaryFromText } from "../../core/platform/bytes.ts";
+import { KvError } from "../../core/platform/errors.ts";
 import { DEFAULT_USER, hashOfPassword } from "../../core/platform/password.ts";
 import { excerpt } from "../../core/platform/text.ts";
 import type { RedisConnection } from "../../core/remote/redis/connection.ts";
+import { historyOf } from "../../core/ring/login_history.ts";
 import type { Ring } from "../../core/ring/ring.ts";
 import type { User } from "../../proto/gen/kv/v1/ring.ts";
 
 type Redis = Pick<RedisConnection, "send" | "optional">;
 
-/** The servers of a target. Only a kv is changed, since any other keeps users and settings on each node by itself. */
+/** The servers of a target. Only a kv gets users and settings, since any other keeps them on each node by itself. */
 export interface SetupTarget {
   readonly redis: Redis;
   readonly isKv: boolean;
@@ -28,12 +32,9 @@ export interface UserOptions {
   readonly password?: string | undefined;
 }
 
-/** The lines of ACL LIST, by the names of their users. */
-type Listed = ReadonlyMap<string, string>;
-
 const UNLISTED = "the target refuses ACL LIST, so it may have users and passwords that this cluster lacks";
 
-/** The users of one move. Unless it replaces them, it never changes those that the target had of its own. */
+/** The users of one move. Unless it replaces them, it takes from the target's own only what the source has revoked. */
 export class Users {
   /** What only the target had at the last {@link align}, as sentences. */
   differences: readonly string[] = [];
@@ -42,7 +43,12 @@ export class Users {
 
   constructor(private readonly say: (line: string) => void, private readonly options: UserOptions) {}
 
-  /** Copies the users that the target lacks, and names all differences. A further call adds what has changed since. */
+  /**
+   * Copies the users that the target lacks, removes what the source has revoked, and names all differences. A further
+   * call adds what has changed since.
+   *
+   * @throws KvError `refused` if the target keeps something that is revoked
+   */
   async align(ring: Ring, target: SetupTarget): Promise<void> {
     const { redis, isKv, others = [] } = target;
     const users = usersIn(ring);
@@ -51,13 +57,73 @@ export class Users {
       const names = users.map(({ name }) => excerpt(name)).join(", ");
       this.say(`warning: the target refuses ACL LIST, so it may lack these users: ${names}`);
     } else if (isKv && await this.#change(redis, users, there)) there = await listedAt(redis);
-    const lists = [there, ...await Promise.all(others.map(listedAt))];
+    const lists = await Promise.all([
+      this.#revoke(ring, { redis, isKv }, there),
+      ...others.map(async (redis) => this.#revoke(ring, { redis, isKv }, await listedAt(redis))),
+    ]);
     this.differences = [...new Set(lists.flatMap((listed) => this.#differencesIn(users, listed)))];
     for (const text of this.differences) this.say(`warning: ${text}`);
     for (const { name } of users.filter(({ name }) => lists.some((listed) => listed?.has(name) === false))) {
       this.say(`warning: ${titleOf(name)} is not copied: create it at the target`);
     }
     if (this.differences.length > 0) this.say(this.#advice(isKv));
+  }
+
+  /** Removes from one server what the source has revoked. Resolves with the users that it has then. */
+  async #revoke(ring: Ring, server: SetupTarget, there: Listed | undefined): Promise<Listed | undefined> {
+    const { redis, isKv } = server;
+    if (there === undefined) {
+      if (!hasRevoked(ring) && !(isKv && historyOf(ring).superseded)) return undefined;
+      throw new KvError(
+        "refused",
+        "the target refuses ACL LIST, so it may have logins that this cluster has revoked. Log in there as an admin",
+      );
+    }
+    const revoked = revokedIn(there, ring, usersIn(ring));
+    if (revoked.length === 0) return there;
+    const ownName = await redis.optional<string>("ACL", "WHOAMI");
+    for (const each of revoked) {
+      if (each.name === ownName && this.#endsOwnLogin(each)) {
+        throw stillHas(each, "the export logs in as that user");
+      }
+      await this.#takeAway(server, each);
+    }
+    const after = await listedAt(redis);
+    const [left] = after === undefined ? revoked : revokedIn(after, ring, usersIn(ring));
+    if (left !== undefined) throw stillHas(left, "the export cannot change that");
+    if (!isKv) {
+      this.say("warning: save the target's users by ACL SAVE or CONFIG REWRITE, and check its replicas");
+    }
+    return after;
+  }
+
+  /** Whether the export would lose its rights or its password, if this were its own user. */
+  #endsOwnLogin({ hasOldRules, passwords }: Revoked): boolean {
+    const own = this.#ownHash;
+    return hasOldRules || (own !== undefined && passwords.includes(own));
+  }
+
+  /** The hash of the password with which the export logs in. */
+  get #ownHash(): string | undefined {
+    const { password } = this.options;
+    return password === undefined ? undefined : hashOfPassword(binaryFromText(password));
+  }
+
+  /** Asks a server to drop what one user has of revoked things. A refusal shows in the next ACL LIST. */
+  async #takeAway({ redis, isKv }: SetupTarget, revoked: Revoked): Promise<void> {
+    const { name, line, user, passwords, hasOldRules } = revoked;
+    if (user === undefined) {
+      if (await redis.optional("ACL", "DELUSER", name) === undefined) return;
+      this.say(`${titleOf(name)} was removed at the target, as it was here`);
+    } else if (hasOldRules && isKv) {
+      await this.#write(redis, user, line);
+    } else {
+      const rules = hasOldRules
+        ? ["reset", ...Acl.shown(defaultFor(user, line)).rules]
+        : passwords.map((hash) => `!${hash}`);
+      if (await redis.optional("ACL", "SETUSER", name, ...rules) === undefined) return;
+      this.say(`${titleOf(name)} has lost at the target what this cluster has revoked`);
+    }
   }
 
   #differencesIn(users: readonly User[], there: Listed | undefined): string[] {
@@ -71,7 +137,7 @@ export class Users {
   }
 
   #advice(isKv: boolean): string {
-    if (!isKv) return "the export changes no user of a target that is not kv: see ACL LIST there";
+    if (!isKv) return "the export copies no user to a target that is not kv: see ACL LIST there";
     return this.options.replacesUsers
       ? "--replace-users leaves the export's own login, and opens no default user: see ACL LIST at the target"
       : "to give the target exactly the users of this cluster, call the move off, and add --replace-users";
@@ -132,8 +198,7 @@ export class Users {
 
   /** Removes the passwords that only the target has of the export's own user, except the one in use. */
   async #removeOtherPasswords(redis: Redis, user: User, line: string): Promise<boolean> {
-    const { password } = this.options;
-    const own = password === undefined ? undefined : hashOfPassword(binaryFromText(password));
+    const own = this.#ownHash;
     // The login is not one of those that the line shows, so it may depend on any of them.
     if (own !== undefined && !passwordsIn(line).includes(own)) return false;
     const hashes = passwordsOnlyIn(line, user).filter((hash) => hash !== own);
@@ -142,6 +207,16 @@ export class Users {
     this.say(`${titleOf(user.name)} has lost ${secrets(hashes.length)} that only the target had`);
     return true;
   }
+}
+
+function stillHas({ name, user, hasOldRules }: Revoked, why: string): KvError {
+  const what = user === undefined ? "" : `${hasOldRules ? "former rules" : "a former password"} of `;
+  return new KvError(
+    "refused",
+    `the target has ${what}${
+      titleOf(name)
+    }, which this cluster has revoked, and ${why}. Change it at the target`,
+  );
 }
 
 /** Describes the users and passwords that only the target has. It changes nothing. */
@@ -186,25 +261,3 @@ function defaultFor(user: User, line: string): User {
 
 const titleOf = (name: string) => `the user ${excerpt(name)}`;
 const secrets = (count: number) => count === 1 ? "a password or token" : `${count} passwords or tokens`;
-const rulesOf = (line: string) => line.split(" ").slice(2);
-const isOpen = (line: string) => rulesOf(line).includes("nopass");
-
-/** Returns the hashes in a line of ACL LIST. That of a token is among them. */
-function passwordsIn(line: string): string[] {
-  return rulesOf(line).filter((rule) => rule[0] === "#").map((rule) => rule.slice(1));
-}
-
-function passwordsOnlyIn(line: string, user: User): string[] {
-  const { passwords } = new Acl(user);
-  return passwordsIn(line).filter((hash) => !passwords.has(hash));
-}
-
-function isShownAs(user: User, line: string): boolean {
-  return comparable(line) === comparable(lineOf(user));
-}
-
-/** A line of ACL LIST without what differs between equal users: a flag without effect, and the order of passwords. */
-function comparable(line: string): string {
-  const others = rulesOf(line).filter((rule) => rule[0] !== "#" && !/^(skip-)?sanitize-payload$/.test(rule));
-  return [...passwordsIn(line).sort(), ...others].join(" ");
-}

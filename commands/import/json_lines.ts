@@ -5,7 +5,9 @@ import { ContentParser, type LineContent } from "../../core/bulk/content.ts";
 import { type Entry, expiryOf } from "../../core/bulk/entry.ts";
 import { MarkCounter } from "../../core/bulk/export_marks.ts";
 import { bytesField, FieldError, type Fields, fromLine, integerField } from "../../core/bulk/json.ts";
+import type { Scope } from "../../core/bulk/listing.ts";
 import { sourceKeyOf } from "../../core/bulk/load.ts";
+import { checkMayReplace } from "../../core/bulk/selection.ts";
 import type { SourceKey } from "../../core/bulk/source.ts";
 import { DATABASES_MAX } from "../../core/platform/spaces.ts";
 import { UsageError } from "../framework/command.ts";
@@ -94,13 +96,13 @@ function unreadableAdvice(name: string, start: string): string | undefined {
 /**
  * Yields the key of each line that is not blank or a comment.
  *
- * @param replaces whether the keys that the input lacks will be deleted
+ * @param replaced the scope in which the keys that the input lacks will be deleted, if there is one
  * @throws InputError
  */
 export async function* entriesOf(
   batches: AsyncIterable<Line[]>,
   io: Pick<Io, "err">,
-  replaces: boolean,
+  replaced: Scope | undefined,
 ): AsyncGenerator<SourceKey[]> {
   const ignored = new Set<string>();
   const marks = new MarkCounter();
@@ -110,7 +112,8 @@ export async function* entriesOf(
     for await (const lines of batches) {
       for (const line of lines) {
         if (BLANK_OR_COMMENT.test(line.text())) continue;
-        marks.add(line.text());
+        const selection = marks.add(line.text());
+        if (replaced !== undefined) checkMayReplace(selection, replaced);
         const ignore = (name: string) => {
           if (ignored.has(name) || ignored.size === IGNORED_FIELDS_NAMED_MAX) return;
           ignored.add(name);
@@ -130,7 +133,7 @@ export async function* entriesOf(
     if (contents.unfinished !== undefined) {
       throw new Error(`the input is cut off: its last line ${contents.unfinished}`);
     }
-    checkWhole(marks, replaces);
+    checkWhole(marks, replaced !== undefined);
   } catch (cause) {
     yield entries;
     throw new InputError(messageOf(cause), { cause });

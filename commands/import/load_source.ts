@@ -13,6 +13,7 @@ import { placeOf } from "../../core/bulk/load.ts";
 import { BulkPut } from "../../core/bulk/put.ts";
 import type { Source, SourceKey, SourceOptions } from "../../core/bulk/source.ts";
 import type { Client } from "../../core/client/api.ts";
+import { checkMayReplace } from "../../core/bulk/selection.ts";
 import { KvError } from "../../core/platform/errors.ts";
 
 /**
@@ -42,6 +43,7 @@ export async function loadSource(
   using target = await Target.open(options, client, scope);
   const rejected = keyListFor(options);
   const total = await inspect(options, source, target, rejected);
+  if (options.replaces) checkMayReplace(source.selection?.(), scope);
   const skipped = keyListFor(options);
   const differing = keyListFor(options);
   const fits = (key: SourceKey) => target.admission.obstacle(key) === undefined;

@@ -51,6 +51,7 @@ export function openRdb(path: string, options: Warnings): Source | undefined {
     libraries: () => finished?.libraries ?? [],
     indexes: () => finished?.indexes ?? [],
     redisBytes: () => finished?.redisBytes,
+    selection: () => finished?.selection,
     [Symbol.dispose]: () => opened.close(),
   };
 }

@@ -13,13 +13,22 @@ export const DIGEST_DIGITS = 16;
 
 /** The digest of the user's whole line, as `ACL LIST` shows it. */
 export function lineDigestOf(user: User): string {
-  return hashOfToken(lineOf(user)).slice(0, DIGEST_DIGITS);
+  return digestOfLine(lineOf(user));
+}
+
+export function digestOfLine(line: string): string {
+  return hashOfToken(line).slice(0, DIGEST_DIGITS);
+}
+
+/** The digest of one way to log in as the user with this name: the hash of a password, or "nopass". */
+export function digestOfLogin(name: string, login: string): string {
+  return digestOfLine(`${login} ${name}`);
 }
 
 /** One digest for the user's whole line, and one for each way to log in as that user. */
 export function digestsOf(user: User | undefined): string[] {
   if (user === undefined) return [];
-  const logins = loginsOf(user).map((login) => hashOfToken(`${login} ${user.name}`).slice(0, DIGEST_DIGITS));
+  const logins = loginsOf(user).map((login) => digestOfLogin(user.name, login));
   return [lineDigestOf(user), ...logins];
 }
 

@@ -4,7 +4,10 @@
  * lost its mark to a cut has lost its brace too.
  */
 
-const FIRST_SPACES = 7;
+import type { Selection } from "./selection.ts";
+
+/** The mark of the first line, which also says what has narrowed the export. */
+const FIRST_SPACES = { all: 7, database: 8, prefix: 9 } as const;
 const LAST_SPACES = 11;
 /** The end of every line. */
 const CLOSING = "}\n";
@@ -19,7 +22,10 @@ function withSpaces(line: string, count: number): string {
 export class MarkWriter {
   #held: string | undefined;
 
-  constructor(private readonly out: (line: string) => void) {}
+  constructor(
+    private readonly out: (line: string) => void,
+    private readonly selection: Selection | undefined,
+  ) {}
 
   get hasLines(): boolean {
     return this.#held !== undefined;
@@ -27,7 +33,7 @@ export class MarkWriter {
 
   write(line: string): void {
     if (this.#held !== undefined) this.out(this.#held);
-    this.#held = this.#held === undefined ? withSpaces(line, FIRST_SPACES) : line;
+    this.#held = this.#held === undefined ? withSpaces(line, FIRST_SPACES[this.selection ?? "all"]) : line;
   }
 
   /** Writes the last line. Only that of a whole export gets its mark. */
@@ -47,13 +53,16 @@ export class MarkCounter {
     return this.#firstLines > this.#lastLines ? "last" : "first";
   }
 
-  /** Takes note of a line, which has no line end. */
-  add(line: string): void {
-    if (!line.endsWith(" }") || !COMPACT.test(line)) return;
+  /** Takes note of a line, which has no line end. If that begins an export of only some keys, it returns their kind. */
+  add(line: string): Selection | undefined {
+    if (!line.endsWith(" }") || !COMPACT.test(line)) return undefined;
     const content = line.slice(0, -1);
     const spaces = content.length - content.trimEnd().length;
-    // The only line of an export has both marks, and counts as neither.
-    if (spaces === FIRST_SPACES) this.#firstLines++;
-    else if (spaces === LAST_SPACES) this.#lastLines++;
+    // The only line of an export has both marks.
+    const firstSpaces = spaces >= LAST_SPACES ? spaces - LAST_SPACES : spaces;
+    const isFirst = Object.values<number>(FIRST_SPACES).includes(firstSpaces);
+    if (isFirst) this.#firstLines++;
+    if (spaces >= LAST_SPACES && (isFirst || firstSpaces === 0)) this.#lastLines++;
+    return (["prefix", "database"] as const).find((selection) => FIRST_SPACES[selection] === firstSpaces);
   }
 }

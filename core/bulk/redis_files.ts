@@ -23,6 +23,9 @@ export function redisFileAdvice(start: string): string | undefined {
   if (AOF_SIGNATURE.test(start)) return AOF_ADVICE;
 }
 
+/** The property by which an RDB file of `kv export` says that it has only some keys. Its value is a `Selection`. */
+export const SELECTION_PROPERTY = "kv-selection";
+
 /** The property `writer` = `kv`, which follows the header of kv's RDB files. Redis does not keep it. */
 export const OWN_PROPERTY = "\xfa\x06writer\x02kv";
 export const OWN_START_BYTES = "REDIS0010".length + OWN_PROPERTY.length;

@@ -1,5 +1,6 @@
 /** What a load reads: a file, or another database. A source never writes to its database. */
 
+import type { Selection } from "./selection.ts";
 import type { StoredIndex } from "../keyspace/redis/search/catalog.ts";
 import type { Part } from "../keyspace/transit/parts.ts";
 
@@ -18,6 +19,8 @@ export interface Source extends Disposable {
    * Returns the memory that the keys took in Redis, once they have been inspected, or undefined if that is not known.
    */
   redisBytes?(): number | undefined;
+  /** Returns what has narrowed the export that the keys are from, once they have been inspected. */
+  selection?(): Selection | undefined;
   /** The `maxmemory` of each master, if the source is a Redis Cluster. It is 0 if there is none, or it is not known. */
   readonly masterLimits?: readonly number[] | undefined;
 }

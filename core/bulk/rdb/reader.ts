@@ -12,7 +12,8 @@ import { inRuns } from "../../keyspace/transit/parts.ts";
 import { INDEXES_PROPERTY, INDEXES_TYPE, indexesInProperty, readIndexes } from "./indexes.ts";
 import { type Entry, NO_VALUE } from "../entry.ts";
 import { keyName } from "../key_list.ts";
-import { AOF_ADVICE, RDB_SIGNATURE } from "../redis_files.ts";
+import { AOF_ADVICE, RDB_SIGNATURE, SELECTION_PROPERTY } from "../redis_files.ts";
+import type { Selection } from "../selection.ts";
 import { dialectOfRedis, type JsonDialect } from "../../keyspace/json/dialect.ts";
 import { ALL_LIBRARIES_BYTES_MAX } from "../../keyspace/redis/scripting/libraries.ts";
 import type { StoredIndex } from "../../keyspace/redis/search/catalog.ts";
@@ -67,6 +68,8 @@ export class RdbReader {
   redisBytes: number | undefined;
   /** The JSON module that goes with the server that wrote the file, if the file names that server. */
   jsonDialect: JsonDialect | undefined;
+  /** What has narrowed the export, if `kv export` has written only some keys. */
+  selection: Selection | undefined;
   readonly #input: Input;
   #libraryBytes = 0;
   #hasMetMetadata = false;
@@ -218,6 +221,7 @@ export class RdbReader {
     if (property === "redis-ver") this.jsonDialect ??= dialectOfRedis(value);
     if (property === "repl-stream-db") this.streamDb = Math.max(0, Number(value) || 0);
     if (property === "used-mem" && /^[1-9]\d*$/.test(value)) this.redisBytes = Number(value);
+    if (property === SELECTION_PROPERTY) this.selection = value === "database" ? value : "prefix";
     if (property === "slot-info" && !this.#isOfShard) {
       this.#isOfShard = true;
       warnings.warnOfMissedKeys(`${name} has the keys of only one shard of a cluster`);

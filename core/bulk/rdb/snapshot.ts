@@ -11,6 +11,7 @@ import { KeyList, keyName } from "../key_list.ts";
 import type { ModuleType } from "../../keyspace/modules/module_type.ts";
 import { moduleTypeNamed } from "../../keyspace/modules/types.ts";
 import type { ScratchFile } from "../scratch_file.ts";
+import type { Selection } from "../selection.ts";
 import type { Client, SavedRow } from "../../client/api.ts";
 import { Space } from "../../keyspace/rows.ts";
 import { finished, type Steps } from "../../keyspace/steps.ts";
@@ -28,6 +29,8 @@ export interface RdbJob {
   /** Receives a warning for each key that the file cannot represent exactly. */
   readonly warn: (text: string) => void;
   readonly isWanted: (row: SavedRow) => boolean;
+  /** What narrows `isWanted`, if the file must say so. */
+  readonly selection?: Selection | undefined;
   readonly out: (bytes: Uint8Array) => void;
   /** Receives the numbers of keys that have been read and written so far. */
   readonly progress?: (read: number, written: number) => void;
@@ -72,6 +75,7 @@ export async function writeRdb(job: RdbJob): Promise<RdbSummary> {
   for (const code of savedLibraries(functionRows).values()) writer.library(code);
   const indexes = savedIndexes(functionRows);
   writer.indexes(indexes);
+  if (job.selection !== undefined) writer.selection(job.selection);
   writer.end();
   differing.print();
   return { keys, hasFieldTtls, hasIndexes: indexes.length > 0, moduleTypes };

@@ -13,7 +13,8 @@ import { encodeByte, encodeLength, encodeString, littleEndian } from "../../rdb/
 import { encoderFor } from "../../keyspace/serial/write_values.ts";
 import { type Catalog, encodeCatalog } from "../../keyspace/redis/search/catalog.ts";
 import { INDEXES_PROPERTY } from "./indexes.ts";
-import { OWN_PROPERTY } from "../redis_files.ts";
+import { OWN_PROPERTY, SELECTION_PROPERTY } from "../redis_files.ts";
+import type { Selection } from "../selection.ts";
 import type { Steps } from "../../keyspace/steps.ts";
 import { sliceIn } from "../../keyspace/transit/slices.ts";
 
@@ -57,6 +58,10 @@ export class RdbWriter {
 
   indexes(catalog: Catalog): void {
     if (catalog.length > 0) this.#property(INDEXES_PROPERTY, encodeCatalog(catalog));
+  }
+
+  selection(selection: Selection): void {
+    this.#property(SELECTION_PROPERTY, selection);
   }
 
   addString(entry: Entry): void {

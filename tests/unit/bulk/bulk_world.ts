@@ -239,7 +239,7 @@ export class MemoryCluster extends FakeClient {
 
 /** The lines of an export, without the spaces that mark its first and its last. */
 export function withoutMarks(lines: string): string {
-  return lines.replaceAll(/ {7,18}\}$/gm, "}");
+  return lines.replaceAll(/ {7,20}\}$/gm, "}");
 }
 
 /** How many of these a command prints depends on the machine's speed. */

@@ -15,8 +15,8 @@ async function replacing(input: string, ...words: string[]) {
 }
 
 Deno.test("cut export: --replace deletes nothing, at whichever byte JSON lines end", async () => {
-  for (const prefix of ["", "b"]) {
-    const { out } = await source().kv(["export", prefix]);
+  for (const cluster of [source(), new MemoryCluster().store("only", "1")]) {
+    const { out } = await cluster.kv(["export"]);
     // The last byte is a line end, without which nothing is missing.
     for (let length = 0; length <= out.length; length++) {
       const { code, isKept } = await replacing(out.slice(0, length));
@@ -46,6 +46,26 @@ Deno.test("cut export: one that has failed lacks its last mark, also before a wh
     assertMatch((await replacing(input)).err, /lacks the last line of its export, so nothing was deleted/);
   }
   assertEquals((await new MemoryCluster().kv(["import"], part)).code, 2);
+});
+
+Deno.test("cut export: one of a prefix or a database replaces no more than that", async () => {
+  await using directory = await tempDirectory();
+  const path = `${directory.path}/keys`;
+  const cases = [
+    { exported: ["b"], imported: [], code: 2, isKept: true },
+    { exported: ["b", "--db", "0"], imported: ["--db", "0"], code: 2, isKept: true },
+    { exported: ["b"], imported: ["--prefix", "copy:"], code: 0, isKept: true },
+    { exported: ["--db", "0"], imported: [], code: 2, isKept: true },
+    { exported: ["--db", "0"], imported: ["--db", "0"], code: 0, isKept: false },
+  ];
+  for (const format of ["jsonl", "rdb"]) {
+    for (const { exported, imported, ...expected } of cases) {
+      const { out } = await source().kv(["export", "--format", format, ...exported], "", readBinary);
+      Deno.writeFileSync(path, bytesFromBinary(out));
+      const { code, isKept } = await replacing("", path, ...imported);
+      assertEquals({ code, isKept }, expected, `${format}: ${exported} into ${imported}`);
+    }
+  }
 });
 
 Deno.test("cut export: each line is one key, and lines may be edited, sorted and joined", async () => {

@@ -1,13 +1,14 @@
 /** The users, passwords and tokens that only the target of a move has. */
 
-import { assertEquals, assertMatch, assertNotMatch } from "@std/assert";
+import { assertEquals, assertMatch, assertNotMatch, assertRejects } from "@std/assert";
 import { Users } from "../../../commands/export/users.ts";
+import { withLoginChange } from "../../../core/acl/login_change.ts";
 import { lineOf, userWith } from "../../../core/acl/rules.ts";
 import { editing, withUserChange } from "../../../core/acl/users.ts";
 import { wholeUserIn } from "../../../core/acl/whole_user.ts";
 import { hashOfToken } from "../../../core/tls/certificates.ts";
 import { hashOfPassword } from "../../../core/platform/password.ts";
-import { createRing } from "../../../core/ring/ring.ts";
+import { createRing, type Ring } from "../../../core/ring/ring.ts";
 import type { User } from "../../../proto/gen/kv/v1/ring.ts";
 
 const RING = createRing({ msn: 1, hash: "fnv1a32", levels: 2 }, "cluster", "writer", "nonce");
@@ -110,4 +111,56 @@ Deno.test("--replace-users spares the export's own login, and opens no default u
   assertEquals(other.lines(), linesOf(user("default", "main"), mover));
   await aligned(other, options, []);
   assertNotMatch(other.lines()[0]!, /nopass|#/);
+});
+
+const DECLARED = [
+  user("default", "main former"),
+  user("contractor", "secret"),
+  user("shop", "new old"),
+  user("intern", "pass"),
+  user("retired", "pass"),
+  user("guest", "nopass"),
+];
+
+/** The ring of a cluster that had the declared users, after commands have taken something from each. */
+function afterRevocations(): Ring {
+  const edits = [
+    { name: "default", rules: [`!${hashOfPassword("former")}`] },
+    { name: "contractor", remove: true },
+    { name: "shop", rules: [`!${hashOfPassword("old")}`] },
+    { name: "intern", rules: ["-@write"] },
+    { name: "retired", rules: ["off"] },
+    { name: "guest", rules: [`#${hashOfPassword("closed")}`] },
+  ];
+  return withLoginChange({ ...RING, users: DECLARED }, editing(edits), 1000) as Ring;
+}
+
+Deno.test("what the source has revoked is removed at each server of the target, and nothing else", async () => {
+  const ring = afterRevocations();
+  const own = user("local", "theirs");
+  for (const isKv of [true, false]) {
+    const redis = server([...DECLARED.with(2, user("shop", "new old theirs")), own]);
+    const others = isKv ? [] : [server(DECLARED)];
+    await new Users(() => {}, { password: "main" }).align(ring, { redis, isKv, others });
+    const kept = ring.users!.map((each) => each.name === "shop" ? user("shop", "new theirs") : each);
+    assertEquals(redis.lines(), linesOf(...kept, own));
+    for (const other of others) assertEquals(other.lines(), linesOf(...ring.users!));
+  }
+});
+
+Deno.test("a move fails if the target keeps something that is revoked, or does not show its users", async () => {
+  const align = (redis: ReturnType<typeof server>, password: string) =>
+    new Users(() => {}, { password }).align(afterRevocations(), { redis, isKv: true });
+  await assertRejects(
+    () => align(server(DECLARED), "former"),
+    Error,
+    "a former password of the user default",
+  );
+  await assertRejects(() => align(server(DECLARED, "contractor"), "secret"), Error, "logs in as that user");
+  for (const [refused, problem] of [["DELUSER", "has the user contractor"], ["LIST", "refuses ACL LIST"]]) {
+    const redis = server(DECLARED);
+    const optional = <Reply>(...args: string[]) =>
+      args[1] === refused ? Promise.resolve(undefined as Reply) : redis.send<Reply>(...args);
+    await assertRejects(() => align({ ...redis, optional }, "main"), Error, problem);
+  }
 });

@@ -72,9 +72,9 @@ Deno.test("following: during a new snapshot, a key that stays reads as itself or
     primary.restart();
     while (primary.snapshots === snapshots || !primary.isReplicaCurrent) {
       const reply = await migration.finish(call("GET", "stays").then(String, messageOf));
-      replies.add(reply.split(" ")[0]!);
+      replies.add(reply.split(":")[0]!);
     }
-    assertEquals([...replies].sort(), ["7", "LOADING"]);
+    assertEquals([...replies].sort(), ["7", "Redis is loading the dataset in memory"]);
     await migration.expectEqual();
   }
 });

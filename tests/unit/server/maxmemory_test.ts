@@ -108,7 +108,7 @@ Deno.test("replicaof: a cluster with keys refuses the directive, unless it has f
   await run(client.admin.setFollowing({ following, replaces: "" }));
   await run(client.admin.setFollowing({ replaces: "writer" }));
   await stage.pass(1000);
-  const owner = stage.ownerOf("a");
+  const owner = stage.cluster.nodes.find((each) => each === stage.ownerOf("a"))!;
   const io = recordingIo();
   const unused = () => {
     throw new Error("it connects to Redis");
