@@ -74,4 +74,21 @@ const CUTS = mutantsOf("core", { test: "tests/unit/node/backup_test.ts", filter:
   ],
 ]);
 
-export const BACKUP_MUTANTS: readonly Mutant[] = [...TTLS, ...CUTS, ...STREAMS, ...DUMPS];
+const EXPORTS = [
+  ...mutantsOf("commands", { test: "tests/unit/bulk/cut_export_test.ts", filter: "JSON lines end" }, [[
+    "an export that is cut off passes for the whole",
+    "import/json_lines.ts",
+    "checkWhole(marks, replaced !== undefined);",
+    "",
+    "--replace deletes the keys behind the cut",
+  ]]),
+  ...mutantsOf("commands", { test: "tests/unit/commands/move_users_test.ts", filter: "has revoked" }, [[
+    "a move keeps revoked logins",
+    "export/users.ts",
+    "revoked.length === 0",
+    "true",
+    "a deleted user logs in again",
+  ]]),
+];
+
+export const BACKUP_MUTANTS: readonly Mutant[] = [...EXPORTS, ...TTLS, ...CUTS, ...STREAMS, ...DUMPS];

@@ -6,10 +6,24 @@ const test = "tests/unit/router/replay_test.ts";
 const clusterTest = "tests/unit/remote/following_cluster_test.ts";
 
 export const FOLLOWING_MUTANTS: readonly Mutant[] = [
+  ...mutantsOf("core", { test: "tests/unit/remote/following_test.ts", filter: "during a new snapshot" }, [[
+    "following: a partial copy answers reads",
+    "router/replay.ts",
+    "isPartial !== this.#isPartial &&",
+    "false &&",
+    "an existing key reads as absent",
+  ]]),
+  ...mutantsOf("core", { test: "tests/unit/server/maxmemory_test.ts", filter: "refuses the directive" }, [[
+    "following: a server with keys ignores replicaof",
+    "server/replica.ts",
+    "!followedBy(latest).includes(source)",
+    "false",
+    "it takes writes that its source never sees",
+  ]]),
   ...mutantsOf("core", { test, filter: "replay:" }, [[
     "following: a Redis client may write",
     "keyspace/redis/replica.ts",
-    'commandNamed(args[0])?.flags.includes("write")',
+    'command?.flags.includes("write")',
     "false",
     "kv differs from its source",
   ], [
