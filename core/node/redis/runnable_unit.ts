@@ -33,6 +33,7 @@ export class RunnableRedisUnit implements RunnableUnit {
   readonly isLong: boolean;
   #keys: readonly RowName[] | undefined = undefined;
   stopwatch: Stopwatch | undefined = undefined;
+  #hasRun = false;
 
   /**
    * Validates the unit. Throws KvError `invalid` if it is malformed.
@@ -78,7 +79,10 @@ export class RunnableRedisUnit implements RunnableUnit {
     }
     const recorder = unit.tracking && new FootprintRecorder(context, unit.tracking);
     if (recorder !== undefined) context = recorder.context;
-    const stopwatch = this.stopwatch = this.times?.sample(unit);
+    if (this.#hasRun) this.stopwatch?.repeat();
+    else this.stopwatch = this.times?.sample(unit);
+    this.#hasRun = true;
+    const { stopwatch } = this;
     if (stopwatch !== undefined) context = withStopwatch(context, stopwatch);
     if (context.following !== undefined) context = asReplica(context, context.following);
     const rows = unit.awaited && withoutOtherTypes(context.rows, calls[0] ?? [], unit.awaited);
@@ -92,7 +96,7 @@ export class RunnableRedisUnit implements RunnableUnit {
   }
 
   ranLarge(ms: number): void {
-    this.times?.addLarge(this.unit, ms);
+    this.times?.addLarge(this.unit, ms, this.stopwatch?.hasFinished);
   }
 
   declaresMoreThan(count: number): boolean {
@@ -140,6 +144,7 @@ export class RunnableRedisUnit implements RunnableUnit {
   }
 
   #encode(completion: Completion, recorder: FootprintRecorder | undefined): Uint8Array {
+    this.stopwatch?.finish();
     if (recorder !== undefined) completion.footprint = recorder.footprint();
     if (completion.script !== undefined) numberCalls(completion.script);
     return this.resultOf(completion);

@@ -29,8 +29,8 @@ class Tally {
 }
 
 /**
- * The running times of a node's Redis commands. Every run counts, also a trial or one that is thrown away, since the
- * figures are to show where the node's time goes.
+ * The running times of a node's Redis commands. A command counts when it has run to its end. Its time includes the
+ * attempts that were thrown away, since the figures are to show where the node's time goes.
  */
 export class RunningTimes {
   /** The tallies by the commands' names. Only the command table's own strings are keys, so their number is bounded. */
@@ -38,7 +38,7 @@ export class RunningTimes {
 
   constructor(private readonly clock: Pick<Clock, "monotonicMs">) {}
 
-  /** Returns a stopwatch if this run of the unit is to be timed. A long unit always is, however rare. */
+  /** Returns a stopwatch if the unit is to be timed. A long unit always is, however rare. */
   sample({ calls, isLong }: RedisUnit): Stopwatch | undefined {
     if (isLong) return new Stopwatch(this, this.clock, calls, undefined);
     const tally = this.tallyOf(nameOf(calls[0]));
@@ -48,12 +48,16 @@ export class RunningTimes {
     return stopwatch;
   }
 
-  /** Counts the time of a large unit. Its commands run in a worker, and are not told apart. */
-  addLarge(unit: RedisUnit | undefined, ms: number): void {
+  /**
+   * Counts the time of a large unit. Its commands run in a worker, and are not told apart.
+   *
+   * @param isCounted whether an attempt on the event loop has counted the run
+   */
+  addLarge(unit: RedisUnit | undefined, ms: number, isCounted = false): void {
     const tally = this.tallyOf(
       unit === undefined ? LARGE_REQUEST : unit.multi ? LARGE_MULTI : nameOf(unit.calls[0]),
     );
-    tally.runs++;
+    if (!isCounted) tally.runs++;
     tally.ms += ms;
   }
 
@@ -88,7 +92,7 @@ export class RunningTimes {
   }
 }
 
-/** Times the commands of one run of a unit. A command lasts until the next one begins, or the run stops. */
+/** Times the commands of a unit. A command lasts until the next one begins, or the run stops. */
 export class Stopwatch {
   /** The number of runs that this one stands for. */
   readonly #weight: number;
@@ -98,6 +102,8 @@ export class Stopwatch {
   /** Since when the time is not counted yet. It is undefined while the run is stopped. */
   #sinceMs: number | undefined;
   #totalMs = 0;
+  /** Whether an attempt has reached the unit's end. */
+  hasFinished = false;
 
   /**
    * Creates a stopwatch that starts with the unit's first command.
@@ -122,7 +128,21 @@ export class Stopwatch {
       this.#current = this.times.tallyOf(nameOf(args));
     }
     this.#begun++;
-    this.#current.runs += this.#weight;
+  }
+
+  /** Notes that the unit starts again with its first command. */
+  repeat(): void {
+    this.#begun = 0;
+    this.#current = undefined;
+  }
+
+  /** Counts the commands that have begun, unless an earlier attempt has. */
+  finish(): void {
+    if (this.hasFinished) return;
+    this.hasFinished = true;
+    for (const args of this.calls.slice(0, this.#begun)) {
+      this.times.tallyOf(nameOf(args)).runs += this.#weight;
+    }
   }
 
   /** Stops the clock, because the run pauses or has ended. */

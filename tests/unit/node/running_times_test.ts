@@ -6,6 +6,7 @@ import {
   encodeRunningTimes,
   runningTimesSince,
 } from "../../../core/frontend/diagnosis/running_times.ts";
+import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { newUnit } from "../../../core/keyspace/redis/unit.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import { RunningTimes } from "../../../core/node/redis/running_times.ts";
@@ -31,6 +32,7 @@ function meter() {
       stopwatch?.called(unit.calls[i]!);
       clock.nowMs += ms;
     }
+    stopwatch?.finish();
     stopwatch?.stop();
     clock.nowMs += 1000;
   };
@@ -74,6 +76,7 @@ Deno.test("running times: a pause does not count, and a script's calls count as 
   stopwatch.resume();
   stopwatch.called(["get", "k"]);
   clock.nowMs += 3;
+  stopwatch.finish();
   stopwatch.stop();
   assertEquals(times.all(), [{ command: "eval", runs: 1, microseconds: 5000 }]);
 });
@@ -95,6 +98,17 @@ Deno.test("running times: a long MULTI has each command counted, and its pauses 
     metric("kv_command_running_seconds_total").mset as number > 0,
     "a large command counts with its waits",
   );
+});
+
+Deno.test("running times: a script that is attempted several times counts once", async () => {
+  await resetScripting();
+  const { call, stage } = await world({ msn: 1 });
+  await call("eval for\ti=1,3e6\tdo\tend 0");
+  const metrics = (stage.ownerOf("k") as Machine<DataNode>).program!.metrics();
+  assertEquals(metrics.find(({ name }) => name === "kv_command_runs_total")!.values, [[
+    { command: "eval" },
+    1,
+  ]]);
 });
 
 Deno.test("running times: INFO has them only on request, and CONFIG RESETSTAT resets them", async () => {
