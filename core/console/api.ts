@@ -134,7 +134,7 @@ export interface KeyList {
 export interface KeyRow {
   readonly key: Base64;
   readonly type: string;
-  /** The size of the value, if it is a string. */
+  /** The size of the value, if it is a string. In a list of keys, also the memory of a value of a module's type. */
   readonly bytes: number;
   /** The number of members of a collection, in a list of keys. It is absent if it could not be read. */
   readonly members?: number | undefined;
@@ -142,13 +142,13 @@ export interface KeyRow {
   readonly ttlMs?: number | undefined;
 }
 
-/** The start of a value, and the length of all of it. */
+/** A part of a value, by default its start, and the length of all of it. */
 export interface Clip {
   readonly data: Base64;
   readonly bytes: number;
 }
 
-/** The reply to `/console/key.json?db=N&key=BYTES&cursor=TEXT&whole=1&known=VERSION`: one key and its content. */
+/** The reply to `/console/key.json?db=N&key=BYTES&cursor=TEXT&whole=1&offset=N&known=VERSION`: one key and its content. */
 export interface KeyDetail {
   readonly slot: number;
   /** The key's type, size and version. It is absent if the key does not exist. */
@@ -163,6 +163,8 @@ export interface Members {
   readonly total: number;
   readonly members: readonly {
     readonly field?: Clip | undefined;
+    /** The time to live of a hash's field, if it has one. */
+    readonly ttlMs?: number | undefined;
     readonly index?: number | undefined;
     readonly score?: string | undefined;
     readonly value?: Clip | undefined;
@@ -311,6 +313,8 @@ export interface ArchiveTimeline {
   /** The forward jumps of the wall clock in the archive. Each was by `stepMs`, just before the moment `after`. */
   readonly steps: readonly { readonly after: ArchiveMoment; readonly stepMs: number }[];
   readonly problems: readonly string[];
-  /** The moment that the parameter `cut` names, and the command that restores it. */
-  readonly chosen?: { readonly moment: ArchiveMoment; readonly command: string } | undefined;
+  /** The moment that the parameter `cut` names, the command that restores it, and what that needs. */
+  readonly chosen?:
+    | { readonly moment: ArchiveMoment; readonly command: string; readonly needs: string }
+    | undefined;
 }

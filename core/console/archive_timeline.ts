@@ -2,6 +2,7 @@
 
 import { Serial } from "../platform/serial.ts";
 import type { ArchiveTimeline } from "./api.ts";
+import type { CommandAccess } from "./connect_lines.ts";
 import type { Query } from "./query.ts";
 import { timelineOf } from "../archive/inspection/timeline.ts";
 import type { Archive } from "../archive/reading/archive.ts";
@@ -28,11 +29,11 @@ export class ArchiveTimelines {
 
   constructor(private readonly clock: Clock, private readonly openArchive: OpenArchive | undefined) {}
 
-  read(query: Query): Promise<ArchiveTimeline | null> {
-    return this.#reads.run(() => this.#read(query));
+  read(query: Query, access: CommandAccess): Promise<ArchiveTimeline | null> {
+    return this.#reads.run(() => this.#read(query, access));
   }
 
-  async #read(query: Query): Promise<ArchiveTimeline | null> {
+  async #read(query: Query, { flags, needs }: CommandAccess): Promise<ArchiveTimeline | null> {
     const [lengthMs, endMs, cut] = ["length", "end", "cut"].map((name) =>
       query.number(name, Number.MAX_SAFE_INTEGER)
     );
@@ -58,7 +59,7 @@ export class ArchiveTimelines {
       steps,
       problems,
       chosen: chosen &&
-        { moment: chosen, command: restoreCommand(archive.named, chosen.cut) },
+        { moment: chosen, command: restoreCommand(archive.named, chosen.cut, ...flags), needs },
     };
   }
 

@@ -15,6 +15,7 @@ import chart from "./page/chart.js" with { type: "text" };
 import charts from "./page/charts.js" with { type: "text" };
 import diagnosis from "./page/diagnosis.js" with { type: "text" };
 import dom from "./page/dom.js" with { type: "text" };
+import download from "./page/download.js" with { type: "text" };
 import format from "./page/format.js" with { type: "text" };
 import indexes from "./page/indexes.js" with { type: "text" };
 import key from "./page/key.js" with { type: "text" };
@@ -40,6 +41,7 @@ const SCRIPTS = {
   charts,
   diagnosis,
   dom,
+  download,
   format,
   indexes,
   key,

@@ -4,7 +4,7 @@ import type { Overview } from "./api.ts";
 import { areMachines, startedAs } from "../health/cluster_view.ts";
 import { machineFactsOf } from "./rows.ts";
 import type { ServerStatus } from "../client/api.ts";
-import { joinAddress, splitAddress, withHost } from "../platform/address.ts";
+import { isLoopback, joinAddress, splitAddress, withHost } from "../platform/address.ts";
 import type { Address } from "../platform/ports.ts";
 import { shellWord } from "../platform/shell_word.ts";
 
@@ -17,7 +17,7 @@ export interface RedisEndpoint {
 /** What the console needs to know, besides the cluster's status, to show how a client connects. */
 export interface Reach {
   readonly hasTls: boolean;
-  /** Whether `kv server` runs with a password. The example commands never contain it. */
+  /** Whether a client needs a password now. The example commands never contain it. */
   readonly hasPassword: boolean;
   /** The Redis port of this process, if it has one. */
   readonly redis: RedisEndpoint | undefined;
@@ -30,7 +30,7 @@ type Line = Overview["connect"][number];
 /** Returns example commands and code that connect to the cluster. Words in capitals are for the user to replace. */
 export function connectLines(servers: readonly ServerStatus[], reach: Reach): Line[] {
   const { hasTls, hasPassword } = reach;
-  const addresses = entriesOf(servers).map(({ address }) => address).toSorted().join();
+  const addresses = addressesOf(servers);
   const login = hasTls
     ? { variables: " KV_TLS=CERT_DIR KV_TOKEN=TOKEN", options: ', { tls: "CERT_DIR", token: "TOKEN" }' }
     : hasPassword
@@ -47,6 +47,30 @@ export function connectLines(servers: readonly ServerStatus[], reach: Reach): Li
       text: `import { connect } from "kv-client";\nconst kv = ${connect};`,
     },
   ];
+}
+
+/** How a `kv` command reaches the cluster. */
+export interface CommandAccess {
+  readonly flags: readonly string[];
+  /** A sentence on what else the command needs, or "". */
+  readonly needs: string;
+}
+
+export function commandAccess(
+  servers: readonly ServerStatus[],
+  { hasTls, hasPassword }: Reach,
+): CommandAccess {
+  const isLocal = entriesOf(servers).every(({ address }) => isLoopback(address));
+  const login = hasTls ? "KV_TLS and KV_TOKEN" : hasPassword ? "KV_REDIS_PASSWORD" : undefined;
+  const conditions = [isLocal && "on the server's machine", login && `with ${login} set`].filter(Boolean);
+  return {
+    flags: ["--addr", addressesOf(servers)],
+    needs: conditions.length === 0 ? "" : `Run it ${conditions.join(", ")}.`,
+  };
+}
+
+function addressesOf(servers: readonly ServerStatus[]): string {
+  return entriesOf(servers).map(({ address }) => address).toSorted().join();
 }
 
 /** The servers whose addresses a client should name: the machines of `kv server`, and otherwise the masters. */

@@ -12,6 +12,10 @@ export class Query {
     for (const [, name, value] of search.matchAll(/[?&](\w+)=([^&]*)/g)) this.#values.set(name!, value!);
   }
 
+  has(name: string): boolean {
+    return this.#values.has(name);
+  }
+
   /** Returns the parameter's value as a binary string. */
   text(name: string): string {
     return (this.#values.get(name) ?? "").replaceAll("+", " ")

@@ -2,7 +2,7 @@
 
 import { ArchiveTimelines, type OpenArchive } from "./archive_timeline.ts";
 import { ASSETS } from "./assets.ts";
-import type { RedisEndpoint } from "./connect_lines.ts";
+import { commandAccess, type Reach, type RedisEndpoint } from "./connect_lines.ts";
 import { diagnosisOf } from "./diagnosis.ts";
 import { healthMetrics } from "../health/metrics.ts";
 import { keyDetail, keyList } from "./keys.ts";
@@ -124,23 +124,16 @@ export class ConsoleRoutes {
             ringToMessage({ ...status.ring, users: [], passwords: undefined, loginHistory: undefined }),
         };
       }
-      case "/console/overview.json": {
-        const { certificates, password, redis } = this.options;
-        const host = hostOf(request.host)?.replace(/^\[|\]$/g, "") ?? "localhost";
-        const status = await this.#status(request, token);
-        return overviewOf(
-          status,
-          past,
-          { hasTls: certificates !== undefined, hasPassword: password !== undefined, redis: redis(), host },
-          clock.wallMs(),
-        );
-      }
+      case "/console/overview.json":
+        return overviewOf(await this.#status(request, token), past, this.#reach(request), clock.wallMs());
       case "/console/history.json":
         // A page that opens asks for the overview at the same time, so this costs no further status.
         if (query.text("from") === "0") await this.#recorder.status();
         return past.history(query.number("from", Number.MAX_SAFE_INTEGER), clock.wallMs());
-      case "/console/archive.json":
-        return await this.#timelines.read(query);
+      case "/console/archive.json": {
+        const { servers } = await this.#recorder.status();
+        return await this.#timelines.read(query, commandAccess(servers, this.#reach(request)));
+      }
       case "/console/diagnosis.json":
         return await diagnosisOf(await this.#account(request, token));
       case "/console/large.json":
@@ -154,6 +147,16 @@ export class ConsoleRoutes {
       case "/console/key.json":
         return await keyDetail(await this.#account(request, token), query);
     }
+  }
+
+  #reach(request: HttpRequest): Reach {
+    const { certificates, credentials, password, redis } = this.options;
+    return {
+      hasTls: certificates !== undefined,
+      hasPassword: credentials?.needsLogin ?? password !== undefined,
+      redis: redis(),
+      host: hostOf(request.host)?.replace(/^\[|\]$/g, "") ?? "localhost",
+    };
   }
 
   /**

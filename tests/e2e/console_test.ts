@@ -240,7 +240,7 @@ Deno.test("console", needs("chromium", "zookeeper"), async (t) => {
     await browser.sees("#hot", /^Key \S+ \S+ shop:logo db.3 [<\d. ]+ –$/);
     await browser.sees("#clients", /till \S+ .* GET/);
     await browser.sees("#front-ends", /serving 1 /);
-    await browser.sees("#scan-state", /^Scanned/);
+    await browser.sees("#scan-state", /^As of/);
     await browser.sees("#large", /^Key Type Length Size shop:all:hash db.3 hash 230 fields 2[\d.]+ kB/);
     assertEquals((await browser.sees("#diagnosis", /clients of ann/)).match(/payroll|secret|writer/g), null);
   });

@@ -16,7 +16,7 @@ const ZOOM = 8;
 const LENGTH_MS_MIN = 30_000;
 
 /** @typedef {{ length: string, end: string, cut: string }} Place */
-/** @typedef {{ moment: ArchiveMoment, previous: ArchiveMoment | undefined, notes: string }} Row */
+/** @typedef {{ moment: ArchiveMoment, next: ArchiveMoment | undefined, notes: string }} Row */
 
 /** @returns {Place} */
 function here() {
@@ -34,10 +34,8 @@ function linkTo(changes) {
 const linkToCut = ({ cut }) => linkTo({ cut: String(cut) });
 
 /** @param {"writes" | "deletes"} name @returns {(row: Row) => string} */
-const sincePrevious = (name) => ({ moment, previous }) =>
-  previous
-    ? ((moment.listedAt ?? 0) > previous.cut ? "≥ " : "") + integer(moment[name] - previous[name])
-    : "";
+const untilNext = (name) => ({ moment, next }) =>
+  next ? ((next.listedAt ?? 0) > moment.cut ? "≥ " : "") + integer(next[name] - moment[name]) : "";
 
 /** @type {Column<Row>[]} */
 const COLUMNS = [
@@ -51,8 +49,8 @@ const COLUMNS = [
     return html("span", {}, link, notes && html("span.soft", {}, ` ${notes}`));
   }],
   ["Cut", ({ moment }) => String(moment.cut), "number"],
-  ["Writes", sincePrevious("writes"), "number"],
-  ["Deletes", sincePrevious("deletes"), "number"],
+  ["Writes after it", untilNext("writes"), "number"],
+  ["Deletes after it", untilNext("deletes"), "number"],
   ["Keys", ({ moment }) => integer(moment.keys), "number"],
 ];
 
@@ -97,7 +95,7 @@ function show(timeline) {
   showChosen(timeline);
   const rows = points.map((moment, i) => ({
     moment,
-    previous: points[i - 1],
+    next: points[i + 1],
     notes: notesOn(moment, timeline),
   }));
   showTable("#moments", COLUMNS, rows.reverse(), "");
@@ -125,7 +123,11 @@ function showChosen({ chosen, points, nowMs }) {
   if (chosen === undefined) {
     return update(
       card,
-      html("p.soft", {}, "Choose a bar, a mark or a row. A bar stands for the moment before its changes."),
+      html(
+        "p.soft",
+        {},
+        "Choose a bar, a mark or a row. A bar or a row stands for the moment before its changes.",
+      ),
     );
   }
   const { cut, atMs, keys } = chosen.moment;
@@ -141,6 +143,7 @@ function showChosen({ chosen, points, nowMs }) {
       html("h2", {}, `${dayAndClock(atMs)} `, html("small", {}, facts)),
       html("a.button", { href: zoom }, "Zoom in"),
     ),
+    html("p.notice.warn", {}, `This deletes every write that came after this moment. ${chosen.needs}`),
     snippet(
       "Go back to this moment. Add --dry-run to see what would change, or --only PREFIX for some keys",
       chosen.command,

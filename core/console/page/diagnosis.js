@@ -134,5 +134,6 @@ export const diagnosisPoll = new Poll(PERIODS_MS.diagnosis, async (signal) => {
     "None is connected. One with passwords connects at its first login.",
   );
 }, (error) => {
-  if (error instanceof Refusal) note(`The front ends cannot be asked: ${error.message}`);
+  const why = error instanceof Refusal ? error.message : "the server does not answer";
+  note(`These figures are not current, because the front ends cannot be asked: ${why}`);
 });

@@ -32,6 +32,13 @@ export function memberCount(type, number) {
   return count(number, one, many);
 }
 
+const TYPE_NAMES = new Map([["ReJSON-RL", "json"], ["MBbloom--", "bloom"]]);
+
+/** The label of a type, from the reply to TYPE. @param {string} type */
+export function typeName(type) {
+  return TYPE_NAMES.get(type) ?? type;
+}
+
 /** @param {number} bytes */
 export function size(bytes) {
   const power = Math.min(4, Math.floor(Math.log10(Math.max(1, bytes * 1.0005)) / 3));

@@ -2,10 +2,10 @@
 
 /** @import { IndexList, SearchResults } from "../api.ts" */
 /** @import { Column } from "./table.js" */
-import { fromTyped, inline } from "./bytes.js";
+import { fromTyped, inline, toTyped } from "./bytes.js";
 import { find, html, update } from "./dom.js";
 import { count, integer, size } from "./format.js";
-import { queryOf } from "./location.js";
+import { parameter, queryOf } from "./location.js";
 import { PERIODS_MS } from "./periods.js";
 import { get, Poll } from "./poll.js";
 import { keyLink, showTable } from "./table.js";
@@ -49,7 +49,12 @@ export const indexesPoll = new Poll(
     /** @type {IndexList} */
     const { indexes } = await get("indexes.json", signal);
     showTable("#index-list", INDEXES, indexes, "There is no search index. FT.CREATE makes one.");
-    update(choice, ...indexes.map(({ name }) => html("option", { value: name }, inline(name))));
+    update(
+      choice,
+      ...indexes.map(({ name }) =>
+        html("option", { value: name, selected: name === parameter("index") && "" }, inline(name))
+      ),
+    );
     find("#index-search").hidden = indexes.length === 0;
   },
   (error) =>
@@ -58,15 +63,29 @@ export const indexesPoll = new Poll(
 
 let running = new AbortController();
 
-find("#index-form").addEventListener("submit", async (event) => {
+find("#index-form").addEventListener("submit", (event) => {
   event.preventDefault();
+  const link = `#/indexes?${queryOf({ index: choice.value, query: fromTyped(input.value) })}`;
+  if (location.hash === link) void searchMoved();
+  else location.assign(link);
+});
+
+/** Runs the search that the URL names. */
+export async function searchMoved() {
+  const index = parameter("index");
+  const query = parameter("query") ?? "";
   running.abort();
   running = new AbortController();
   const { signal } = running;
+  input.value = toTyped(query);
+  if (index === undefined) {
+    find("#index-total").textContent = "";
+    return update(find("#index-results"));
+  }
   try {
     /** @type {SearchResults} */
     const { total, documents } = await get(
-      `search.json?${queryOf({ index: choice.value, query: fromTyped(input.value) })}`,
+      `search.json?${queryOf({ index, query })}`,
       signal,
     );
     find("#index-total").textContent = count(total, "match", "matches");
@@ -76,4 +95,4 @@ find("#index-form").addEventListener("submit", async (event) => {
     find("#index-total").textContent = "";
     update(find("#index-results"), html("p.notice.bad", {}, /** @type {Error} */ (error).message));
   }
-});
+}

@@ -3,8 +3,9 @@
 /** @import { KeyDetail, Overview } from "../api.ts" */
 import { inline } from "./bytes.js";
 import { find, html, nodeLabel, onButton, update } from "./dom.js";
-import { clock, duration, memberCount, size } from "./format.js";
-import { here, linkTo, queryOf, Trail } from "./location.js";
+import { download } from "./download.js";
+import { clock, duration, memberCount, size, typeName } from "./format.js";
+import { here, linkTo, queryOf, visitPage } from "./location.js";
 import { PERIODS_MS } from "./periods.js";
 import { get, Poll, Refusal } from "./poll.js";
 import { hasMembers, membersView, pager, stringView } from "./value.js";
@@ -27,7 +28,6 @@ const PAUSE_MS_MAX = 15_000;
 let shown = { query: "" };
 /** @type {Overview | undefined} */
 let overview;
-const trail = new Trail();
 /** Built once for each version and format: a value may be large. @type {{ of: unknown[], node: Node } | undefined} */
 let built;
 
@@ -55,7 +55,7 @@ export const keyPoll = new Poll(PERIODS_MS.key, async (signal) => {
 export function keyMoved() {
   const { db, key, cursor } = here();
   const query = queryOf({ db, key, cursor });
-  find("#keys").classList.toggle("has-key", key !== "");
+  find("#keys").classList.toggle("has-key", key !== undefined);
   if (query === shown.query) return show();
   shown = { query };
   find("#key").replaceChildren();
@@ -68,8 +68,11 @@ export function showPlacement(latest) {
   if (shown.detail !== undefined) show();
 }
 
-onButton(find("#key"), ({ value }) => {
-  if (value === "whole") {
+onButton(find("#key"), (button) => {
+  const { value } = button;
+  if (value === "download") {
+    void download(shown.query, button);
+  } else if (value === "whole") {
     shown = { ...shown, isWhole: true, isComplete: false };
     keyPoll.restart(true);
   } else {
@@ -82,7 +85,7 @@ function show() {
   const { key } = here();
   const { detail, refusal, changedMs } = shown;
   const found = detail?.found;
-  if (key === "") {
+  if (key === undefined) {
     return update(
       find("#key"),
       html(
@@ -97,8 +100,8 @@ function show() {
   const title = html(
     "div.title",
     {},
-    html("a.back", { href: linkTo({ key: "", cursor: "" }) }, "‹ Keys"),
-    found && html(`span.type.${found.type}`, {}, found.type),
+    html("a.back", { href: linkTo({ key: undefined, cursor: "" }) }, "‹ Keys"),
+    found && html(`span.type.${found.type}`, {}, typeName(found.type)),
     html("h2", {}, inline(key)),
     detail && !refusal && html("span.status.good", {}, live),
   );
@@ -167,8 +170,11 @@ function contentOf({ found, content }) {
   const { db, key, cursor } = here();
   const link = (/** @type {string | undefined} */ cursor) =>
     cursor === undefined ? undefined : linkTo({ cursor });
-  const before = trail.visit(`${db} ${key}`, cursor, content.next);
+  const before = visitPage(`key ${db} ${key}`, cursor, content.next);
   const isPaged = before !== undefined || content.next !== undefined;
   const position = isPaged ? `${content.members.length} of ${content.total.toLocaleString("en")}` : "";
-  return [...membersView(found.type, content), pager(position, link(before), link(content.next))];
+  return [
+    ...membersView(found.type, content, shown.isWhole === true),
+    pager(position, link(before), link(content.next)),
+  ];
 }

@@ -3,11 +3,11 @@
 /** @import { KeyList } from "../api.ts" */
 import { fromTyped, inline, toTyped } from "./bytes.js";
 import { find, html, update } from "./dom.js";
-import { compact, count, duration, memberCount, size } from "./format.js";
-import { here, linkTo, queryOf, Trail } from "./location.js";
+import { compact, count, duration, memberCount, size, typeName } from "./format.js";
+import { here, linkTo, queryOf, visitPage } from "./location.js";
 import { PERIODS_MS } from "./periods.js";
 import { get, Poll, Refusal } from "./poll.js";
-import { pager } from "./value.js";
+import { hasMembers, pager } from "./value.js";
 
 /** The list always offers this many databases. It offers a higher one if that has keys. */
 const LOW_DATABASES = 16;
@@ -15,7 +15,6 @@ const TYPING_MS = 250;
 
 const database = /** @type {HTMLSelectElement} */ (find("#db"));
 const search = /** @type {HTMLInputElement} */ (find("#prefix"));
-const trail = new Trail();
 /** The query of the page that is shown. */
 let shown = "";
 
@@ -59,7 +58,9 @@ function showDatabases(sizes) {
 /** @param {...import("./dom.js").Child} content */
 function show(...content) {
   update(find("#list"), crumbs(), ...content);
-  if (shown !== query()) find("#list .entries, #list .empty").scrollTop = 0;
+  if (shown !== query()) {
+    find("#list .entries, #list .empty").scrollTop = Number(sessionStorage.getItem(`scroll ${query()}`));
+  }
   shown = query();
   find("#list").ariaBusy = "false";
 }
@@ -69,10 +70,12 @@ function showList({ user, sizes, entries, next, incomplete }) {
   const { db, prefix, from } = here();
   showDatabases(sizes);
   const following = next === undefined ? undefined : atob(next);
-  const before = trail.visit(`${db} ${prefix}`, from, following);
+  const before = visitPage(`list ${db} ${prefix}`, from, following);
   const link = (/** @type {string | undefined} */ from) => from === undefined ? undefined : linkTo({ from });
   const nothing = prefix === ""
     ? `Database ${db} has no keys${user && " that you may read"}.`
+    : /[*?]/.test(prefix)
+    ? "No key begins with this prefix. It is not a pattern, so leave out * and ?."
     : "No key begins with this prefix.";
   show(
     incomplete !== undefined && html("p.notice.warn", {}, `Some keys are missing: ${incomplete}`),
@@ -117,7 +120,7 @@ function rowOf(entry) {
   const key = atob(entry.key);
   const facts = [
     ttlMs !== undefined && `TTL ${duration(ttlMs)}`,
-    type === "string" ? size(bytes) : members !== undefined && memberCount(type, members),
+    hasMembers(type) ? members !== undefined && memberCount(type, members) : size(bytes),
   ].filter(
     Boolean,
   ).join(" · ");
@@ -125,19 +128,35 @@ function rowOf(entry) {
   return html(
     "li",
     {},
-    html("a", attributes, html(`span.type.${type}`, {}, type), name(key), html("span.soft", {}, facts)),
+    html(
+      "a",
+      attributes,
+      html(`span.type.${type}`, {}, typeName(type)),
+      name(key),
+      html("span.soft", {}, facts),
+    ),
   );
 }
 
 database.addEventListener(
   "change",
-  () => location.hash = linkTo({ db: database.value, from: "", key: "", cursor: "" }),
+  () => location.hash = linkTo({ db: database.value, from: "", key: undefined, cursor: "" }),
 );
 
+find("#list").addEventListener("scroll", ({ target }) => {
+  sessionStorage.setItem(`scroll ${shown}`, String(/** @type {Element} */ (target).scrollTop));
+}, { capture: true });
+
 let typing = 0;
+/** The link of the last search. @type {string | undefined} */
+let searched;
 function searchNow() {
   clearTimeout(typing);
-  location.replace(linkTo({ prefix: fromTyped(search.value), from: "" }));
+  const link = linkTo({ prefix: fromTyped(search.value), from: "", key: undefined, cursor: "" });
+  // One search is one entry of the history, however many letters it has.
+  if (location.hash === searched) location.replace(link);
+  else location.assign(link);
+  searched = link;
 }
 search.addEventListener("input", () => {
   clearTimeout(typing);

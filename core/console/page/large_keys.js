@@ -3,9 +3,9 @@
 /** @import { LargeKeys } from "../api.ts" */
 /** @import { Column } from "./table.js" */
 import { find, html } from "./dom.js";
-import { clock, memberCount, size } from "./format.js";
+import { clock, memberCount, size, typeName } from "./format.js";
 import { PERIODS_MS } from "./periods.js";
-import { get, Poll } from "./poll.js";
+import { get, Poll, Refusal } from "./poll.js";
 import { keyLink, showTable } from "./table.js";
 
 const RANKED = 20;
@@ -14,15 +14,20 @@ const START = { db: 0, slot: 0, position: 0 };
 /** @type {Column<LargeKeys["keys"][number]>[]} */
 const COLUMNS = [
   ["Key", ({ db, key }) => keyLink(db, atob(key))],
-  ["Type", ({ type }) => html(`div.type.${type}`, {}, type)],
+  ["Type", ({ type }) => html(`div.type.${type}`, {}, typeName(type))],
   ["Length", ({ type, members }) => members !== undefined && memberCount(type, members), "number"],
   ["Size", ({ bytes }) => size(bytes), "number"],
 ];
 
 /** The ranking so far, and where the scan goes on. @type {LargeKeys} */
 let scan = { keys: [], next: START };
+/** When the scan sent its first request. It may have missed any later write. @type {number | undefined} */
+let begunMs;
 
+/** @type {Poll} */
 const poll = new Poll(PERIODS_MS.scan, async (signal) => {
+  begunMs ??= Date.now();
+  poll.periodMs = PERIODS_MS.scan;
   const { db, slot, position } = scan.next ?? START;
   const least = (scan.keys[RANKED - 1]?.bytes ?? -1) + 1;
   find("#scan-state").textContent = `Scanning database ${db} …`;
@@ -33,14 +38,14 @@ const poll = new Poll(PERIODS_MS.scan, async (signal) => {
   );
   scan = { keys: [...scan.keys, ...keys].sort((a, b) => b.bytes - a.bytes).slice(0, RANKED), next };
   showTable("#large", COLUMNS, scan.keys, next === undefined ? "There are no keys." : "");
-  if (next === undefined) end(`Scanned at ${clock(Date.now())}`);
-}, (error) => end(`The scan has stopped: ${error.message}`));
-
-/** @param {string} text */
-function end(text) {
-  find("#scan-state").textContent = text;
+  if (next !== undefined) return;
+  find("#scan-state").textContent = `As of ${clock(begunMs)}`;
   poll.restart(false);
-}
+}, (error) => {
+  const why = error instanceof Refusal ? error.message : "the server does not answer";
+  find("#scan-state").textContent = `This ranking is incomplete: ${why}`;
+  poll.periodMs = PERIODS_MS.diagnosis;
+});
 
 /** @param {boolean} isWanted */
 export function wantScan(isWanted) {
@@ -49,5 +54,6 @@ export function wantScan(isWanted) {
 
 find("#scan").addEventListener("click", () => {
   scan = { keys: [], next: START };
+  begunMs = undefined;
   wantScan(true);
 });

@@ -19,13 +19,14 @@ const VERDICTS = {
     meaning: "All keys can be read and written, but something needs attention.",
   },
   unavailable: { tone: "bad", name: "Unavailable", meaning: "Some keys cannot be read or written." },
+  unknown: { tone: "bad", name: "No answer", meaning: "The state of the cluster is not known." },
 };
 /** The worst problems come first. The others are folded away. */
 const PROBLEMS_SHOWN = 2;
 
 /** @param {Overview} overview */
 export function showOverview(overview) {
-  showVerdict(overview);
+  showVerdict(overview.verdict);
   showTotals(overview);
   showServers(overview);
   showShards(overview);
@@ -35,8 +36,8 @@ export function showOverview(overview) {
   update(find("#version"), `kv ${overview.version}`);
 }
 
-/** @param {Overview} overview */
-function showVerdict({ verdict: { state, problems, notes } }) {
+/** @param {Omit<Overview["verdict"], "state"> & { state: keyof VERDICTS }} verdict */
+export function showVerdict({ state, problems, notes }) {
   const { tone, name, meaning } = VERDICTS[state];
   document.title = `${state === "healthy" ? "" : "! "}kv: ${name}`;
   update(find("#state"), html(`span.status.${tone}`, {}, name));

@@ -3,18 +3,27 @@
 /** @import { Clip, Members } from "../api.ts" */
 import { decode, hex, inline, isText, visible } from "./bytes.js";
 import { choices, html } from "./dom.js";
-import { size } from "./format.js";
+import { duration, size } from "./format.js";
 
 const JSON_TOKEN = /"(?:[^"\\]+|\\.)*"(?:\s*:)?|\{\s*\}|\[\s*\]|[{}[\],]|[^\s{}[\],"]+/g;
 /** Deeper levels are not indented further, or the text could grow with the square of the value. */
 const INDENT_MAX = 32;
+/** A longer value is offered as a file. A browser takes seconds to lay out more. */
+const SHOWN_BYTES_MAX = 2 ** 20;
+const OFFERS = { whole: "Show all", download: "Download" };
 
 /** @param {Clip} clip */
 const isCut = ({ data, bytes }) => atob(data).length < bytes;
 
-/** @param {string} words */
-const wholeButton = (words) =>
-  html("p.soft.cut", {}, words, " ", html("button", { type: "button", value: "whole" }, "Show all"));
+/** The line below a cut value. @param {string} words @param {keyof OFFERS | undefined} offer */
+const cutNote = (words, offer) =>
+  html(
+    "p.soft.cut",
+    {},
+    words,
+    " ",
+    offer && html("button", { type: "button", value: offer }, OFFERS[offer]),
+  );
 
 /** @param {Clip} clip @param {string | undefined} chosen the format; by default the one that suits the value */
 export function stringView(clip, chosen) {
@@ -39,7 +48,11 @@ export function stringView(clip, chosen) {
       html("div.choice", { role: "group", "aria-label": "Format" }, ...choices(formats, format)),
     ),
     html(`pre.value.${format.toLowerCase()}`, { tabindex: 0, dir: "ltr" }, html("span", {}, body)),
-    isCut(clip) && wholeButton(`The first ${size(bytes.length)} of ${size(clip.bytes)}.`),
+    isCut(clip) &&
+    cutNote(
+      `The first ${size(bytes.length)} of ${size(clip.bytes)}.`,
+      clip.bytes > SHOWN_BYTES_MAX ? "download" : "whole",
+    ),
   ];
 }
 
@@ -101,6 +114,8 @@ function cell(clip) {
 
 /** @type {Column} */
 const INDEX = ["#", ({ index }) => String(index)];
+/** @type {Column} */
+const TTL = ["TTL", ({ ttlMs }) => ttlMs === undefined ? undefined : duration(ttlMs)];
 /** @type {Column[]} */
 const FIELDS = [["Field", ({ field }) => cell(field)], ["Value", ({ value }) => cell(value)]];
 /** @type {Record<string, Column[]>} */
@@ -128,10 +143,11 @@ export function hasMembers(type) {
   return type in COLUMNS;
 }
 
-/** @param {string} type @param {Members} page */
-export function membersView(type, { members }) {
+/** @param {string} type @param {Members} page @param {boolean} isWhole whether the user has asked for uncut values */
+export function membersView(type, { members }, isWhole) {
   // The server describes a value of a module's type by labelled facts.
-  const columns = COLUMNS[type] ?? FIELDS;
+  const hasTtls = members.some(({ ttlMs }) => ttlMs !== undefined);
+  const columns = [...COLUMNS[type] ?? FIELDS, ...hasTtls ? [TTL] : []];
   const table = html(
     `table.members.of-${type}`,
     {},
@@ -145,7 +161,8 @@ export function membersView(type, { members }) {
   const clips = members.flatMap(({ field, value, fields = [] }) => [field, value, ...fields.flat()]);
   return [
     html("div.scroll", { tabindex: 0 }, table),
-    clips.some((clip) => clip && isCut(clip)) && wholeButton("Long values are cut."),
+    clips.some((clip) => clip && isCut(clip)) &&
+    cutNote("Long values are cut.", isWhole ? undefined : "whole"),
   ];
 }
 

@@ -121,7 +121,7 @@ export class Monitor {
     }
     const token = await this.#admittedAmong(tokensIn(authorization), request);
     if (token === undefined) {
-      const headers = { "www-authenticate": 'Basic realm="kv: any user name, and a token as the password"' };
+      const headers = { "www-authenticate": 'Basic realm="kv", charset="UTF-8"' };
       const body = this.options.server?.credentials.needsLogin
         ? "the server's password is needed, or a user's NAME:PASSWORD\n"
         : "a token is needed: kv user add NAME --token\n";

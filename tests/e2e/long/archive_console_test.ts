@@ -46,12 +46,17 @@ Deno.test(
     await browser.click("#moments tr:has(.soft) a", "");
     await browser.sees("#archive-chosen", /0 keys/);
     await browser.evaluate(`{
+      const rows = [...document.querySelectorAll("#moments tbody tr")];
+      rows.find((row) => row.querySelector("[data-label^=Deletes]").textContent === "3").querySelector("a").click();
+    }`);
+    await browser.sees("#archive-chosen", /3 keys/);
+    await browser.evaluate(`{
     const marks = [...document.querySelectorAll("#timeline .mark")];
     marks.find(({ textContent }) => textContent.includes("filled")).dispatchEvent(new MouseEvent("click"));
   }`);
-    await browser.sees("#archive-chosen", /3 keys/);
+    await browser.sees("#archive-chosen", /3 keys.* deletes every write that came after/);
     const command = await browser.sees("#archive-chosen pre", /^kv restore /);
-    const shell = ["-c", `"$0" ${command.slice("kv ".length)} --addr ${host} --timeout-ms 1m`, kvProgram];
+    const shell = ["-c", `"$0" ${command.slice("kv ".length)} --timeout-ms 1m`, kvProgram];
     const { code, err } = await runKv(shell, { program: "sh" });
     assertEquals([code, await server.ask("GET b")], [0, "$1 2"], err);
 
