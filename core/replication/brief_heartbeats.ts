@@ -1,8 +1,15 @@
 /** The heartbeats that only confirm reads. They cost both ends little, since they renew no lease and report nothing. */
 
+import type { Cancel, Clock } from "../platform/ports.ts";
 import type { Ownership } from "./ownership.ts";
 import type { Progress } from "./progress.ts";
 import type { Heartbeat, HeartbeatReply } from "../../proto/gen/kv/v1/cluster.ts";
+
+/**
+ * A heartbeat follows the one before after this time for each that is in flight, unless their replies come sooner. So on
+ * a fast network the reads of a busy node share few, and on a slow one no read waits for two round trips.
+ */
+const GAP_MS = 1;
 
 /** The replicas of one follower, by slot. */
 type Copies = ReadonlyMap<number, Progress>;
@@ -16,25 +23,44 @@ export function unconfirmedOf(copies: Copies): Progress[] {
   return unconfirmed;
 }
 
-/** The brief heartbeats on the stream to one follower. At most one is in flight. */
+/** A heartbeat in flight. */
+interface Sent {
+  readonly number: number;
+  readonly sentMs: number;
+  /** The replicas that it names. */
+  readonly copies: readonly Progress[];
+  /** For each of them, its owner's `asks` when the heartbeat was sent. */
+  readonly asks: readonly number[];
+}
+
+interface BriefParts {
+  readonly clock: Clock;
+  readonly ownership: Pick<Ownership, "heard">;
+  /** Has {@link BriefHeartbeats.next} called again. */
+  readonly confirmSoon: () => void;
+}
+
+/** The brief heartbeats on the stream to one follower. */
 export class BriefHeartbeats {
-  /** The heartbeat in flight: its number, the replicas that it names, and each owner's `asks` when it was sent. */
-  #sent: { readonly number: number; readonly copies: Progress[]; readonly asks: number[] } | undefined;
+  /** The heartbeats in flight, oldest first, which is the order of their replies. */
+  readonly #sent: Sent[] = [];
+  #cancelGap: Cancel | undefined;
 
-  constructor(private readonly copies: Copies, private readonly ownership: Pick<Ownership, "heard">) {}
+  constructor(private readonly parts: BriefParts, private readonly copies: Copies) {}
 
-  /** Returns a heartbeat with this new number, to be sent at once. It is undefined if one is in flight, or none is due. */
+  /** Returns a heartbeat with this new number, to be sent at once. It is undefined if none is needed, or due yet. */
   next(number: number): Heartbeat | undefined {
-    if (this.#sent !== undefined) return undefined;
-    const copies = unconfirmedOf(this.copies);
+    const copies = unconfirmedOf(this.copies).filter(({ briefAsks, owner }) => briefAsks < owner.asks);
     if (copies.length === 0) return undefined;
-    this.#sent = { number, copies, asks: copies.map(({ owner }) => owner.asks) };
-    const slots = copies.map(({ slot }) => slot);
-    const epochs = copies.map(({ owner }) => owner.epoch);
+    const sentMs = this.parts.clock.monotonicMs();
+    const dueMs = (this.#sent.at(-1)?.sentMs ?? -Infinity) + GAP_MS * this.#sent.length;
+    if (sentMs < dueMs) return void this.#retryAfter(dueMs - sentMs);
+    for (const copy of copies) copy.briefAsks = copy.owner.asks;
+    this.#sent.push({ number, sentMs, copies, asks: copies.map(({ briefAsks }) => briefAsks) });
     return {
       number,
-      slots,
-      epochs,
+      slots: copies.map(({ slot }) => slot),
+      epochs: copies.map(({ owner }) => owner.epoch),
       committedLsns: [],
       transfer: undefined,
       clocksMs: [],
@@ -43,21 +69,29 @@ export class BriefHeartbeats {
     };
   }
 
-  /** Handles the reply if it is to the heartbeat in flight, and returns whether it was. */
+  #retryAfter(delayMs: number): void {
+    this.#cancelGap ??= this.parts.clock.after(delayMs, () => {
+      this.#cancelGap = undefined;
+      this.parts.confirmSoon();
+    });
+  }
+
+  /** Handles the reply if it is to a brief heartbeat, and returns whether it was. */
   take({ number, refusedSlots, refusedEpochs }: HeartbeatReply): boolean {
-    if (this.#sent?.number !== number) return false;
-    const { copies, asks } = this.#sent;
-    this.#sent = undefined;
+    if (this.#sent[0]?.number !== number) return false;
+    const { copies, asks } = this.#sent.shift()!;
     for (const [i, copy] of copies.entries()) {
       const refusal = refusedSlots.indexOf(copy.slot);
-      if (refusal >= 0) this.ownership.heard(copy.slot, refusedEpochs[refusal]!);
+      if (refusal >= 0) this.parts.ownership.heard(copy.slot, refusedEpochs[refusal]!);
       else copy.owner.confirmedBy(copy, asks[i]!);
     }
     return true;
   }
 
-  /** Forgets the heartbeat in flight, because its stream has broken. */
+  /** Forgets the heartbeats in flight, because their stream has ended. The next one begins with a whole heartbeat. */
   forget(): void {
-    this.#sent = undefined;
+    this.#sent.length = 0;
+    this.#cancelGap?.();
+    this.#cancelGap = undefined;
   }
 }

@@ -180,7 +180,7 @@ export class Link implements Incoming<ReplicateReply> {
       unreadable: (progress) => progress.restart(parts.clock.monotonicMs() + UNREADABLE_MS),
     });
     this.#bypass = new Bypass(parts.transport, address, { ...NOTHING, from: parts.self, to });
-    this.#brief = new BriefHeartbeats(this.#slots, parts.ownership);
+    this.#brief = new BriefHeartbeats(parts, this.#slots);
     this.#open();
   }
 
@@ -246,6 +246,7 @@ export class Link implements Incoming<ReplicateReply> {
     for (const slot of [...this.#slots.keys()]) this.leave(slot);
     this.#outgoing?.end();
     this.#bypass.close();
+    this.#brief.forget();
   }
 
   /** Sends the records of these slots that have just reached the owner's log file, without waiting for its fsync. */
@@ -341,8 +342,8 @@ export class Link implements Incoming<ReplicateReply> {
   }
 
   /**
-   * Sends a heartbeat for the slots at which replies to clients wait for the follower to confirm the ownership. If one
-   * is in flight, the next follows its reply, so the busier the node is, the more reads share one.
+   * Sends a heartbeat for the slots at which replies to clients wait for the follower to confirm the ownership. While
+   * another is in flight, it may be put off, so the busier the node is, the more reads share one.
    */
   confirm(): void {
     if (this.#needsBypass()) {

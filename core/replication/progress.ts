@@ -182,6 +182,8 @@ export class Progress {
   leaseUntilWallMs = 0;
   /** The owner's `asks` when it sent the latest heartbeat that the follower has accepted. It never falls. */
   confirmedAsks = 0;
+  /** The owner's `asks` when it last named this replica in a brief heartbeat. */
+  briefAsks = 0;
   /** The follower's standing request for a read lease: the heartbeat that it last replied to, and when that arrived. */
   readRequest: { readonly number: number; readonly arrivedMs: number } | undefined;
   /**

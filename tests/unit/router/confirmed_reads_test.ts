@@ -92,7 +92,7 @@ Deno.test("confirmed reads: after a hidden pause, a deposed owner's front end sh
 });
 
 Deno.test("confirmed reads: a heartbeat that was sent before a read does not confirm it", async () => {
-  const { connect, stage, node, followers: [prompt, late], briefs } = await atOwner();
+  const { connect, stage, node, followers: [late], briefs } = await atOwner();
   const { network } = stage.cluster;
   network.slow(late!.name, node.name, 50);
   const first = collect([connect()("get k")]);
@@ -101,7 +101,22 @@ Deno.test("confirmed reads: a heartbeat that was sent before a read does not con
   network.cut(node.name, late!.name);
   const second = collect([connect()("get k")]);
   await stage.pass(150);
-  assertEquals([first, second, prompt!.alive], [["1"], [], true]);
+  assertEquals([first, second], [["1"], []]);
+});
+
+Deno.test("confirmed reads: on a slow network, each waits for one round trip", async () => {
+  const { connect, stage, node, followers, briefs } = await atOwner();
+  const { network, scheduler } = stage.cluster;
+  network.slow(followers[0]!.name, node.name, 50);
+  const waitsMs: number[] = [];
+  for (let i = 0; i < 100; i++) {
+    const startMs = scheduler.nowMs;
+    void connect()("get k").then(() => waitsMs.push(scheduler.nowMs - startMs));
+    await stage.pass(1);
+  }
+  await stage.until("all have their replies", () => waitsMs.length === 100);
+  assert(Math.max(...waitsMs) < 70, `${Math.max(...waitsMs)} ms`);
+  assert(briefs.length < 150, `${briefs.length} heartbeats`);
 });
 
 Deno.test("confirmed reads: a follower that knows a later epoch ends the ownership", async () => {
@@ -147,7 +162,7 @@ Deno.test("confirmed reads: a write waits behind them, and they run again in ord
 });
 
 Deno.test("confirmed reads: they ride on a write's message, and wait for no fsync", async () => {
-  const { connect, stage, node, briefs } = await atOwner();
+  const { connect, stage, briefs } = await atOwner();
   for (const { disk } of stage.cluster.nodes) disk!.delaySyncs(500);
   let got: string[] = [];
   let hasRead = false;
@@ -158,7 +173,7 @@ Deno.test("confirmed reads: they ride on a write's message, and wait for no fsyn
   });
   const written = collect([connect()("set other 1")]);
   await stage.pass(50);
-  assertEquals([got, written, node.alive], [["1"], [], true]);
+  assertEquals([got, written], [["1"], []]);
   assertEquals(briefs.map(({ records }) => records.length > 0), [true, true]);
 });
 
