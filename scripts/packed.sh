@@ -1,6 +1,6 @@
 #!/bin/sh
 # kv in one file: this script, followed by an archive of Deno and the program. The first start unpacks the archive
-# into a private directory named after its hash, and every start runs it from there.
+# into a private directory of the cache, named after its hash. Commands run from there, and servers from a copy.
 set -eu
 
 hash=@HASH@
@@ -33,10 +33,14 @@ sha256() {
   { sha256sum 2>/dev/null || shasum -a 256; } | cut -d ' ' -f 1
 }
 
-# A cache cleaner may have removed some of the files.
+# A cleaner may have removed some of the files.
+has_modules() {
+  set -- "$1"/*.*
+  [ $# -eq @FILES@ ]
+}
+
 complete() {
-  set -- "$unpacked"/*.*
-  [ $# -eq @FILES@ ] && [ -x "$unpacked/deno" ]
+  has_modules "$unpacked" && [ -x "$unpacked/deno" ]
 }
 
 # Unpacks into a staging directory, then renames file by file, the runtime last. An interrupted start leaves nothing
@@ -65,8 +69,37 @@ installed_by_root() {
   [ -n "$(find "$unpacked" -prune -user 0 ! -perm -020 ! -perm -002 2>/dev/null)" ]
 }
 
+# A server loads some modules at their first use, and each of its threads loads them anew. So it runs from a copy in a
+# directory that no cache cleaner visits. The runtime needs no copy once it runs. Fails if there is no such directory.
+keep() {
+  state=${STATE_DIRECTORY:-${XDG_STATE_HOME:-${HOME:+$HOME/.local/state}}}
+  [ -n "$state" ] || return 1
+  # systemd may name several directories.
+  programs=${state%%:*}/kv-programs
+  kept=$programs/$hash
+  has_modules "$kept" || (
+    umask 077
+    mkdir -p "$kept" && [ ! -L "$kept" ] && [ -O "$kept" ] && staging=$(mktemp -d "$programs/.copy.XXXXXX") || exit 1
+    trap 'rm -rf "$staging"' EXIT
+    cp "$unpacked"/*.* "$staging" && sync "$staging"/* && mv -f "$staging"/* "$kept"
+  ) 2>/dev/null || return 1
+  [ ! -L "$kept" ] && [ -O "$kept" ]
+}
+
+# Whether the arguments may start a server. Flags can come before the command.
+serves() {
+  case ${1:-} in
+    server | master | data | standby | redis | up) return 0 ;;
+    -*) case " $* " in *" server "* | *" master "* | *" data "* | *" standby "* | *" redis "* | *" up "*) return 0 ;; esac ;;
+  esac
+  return 1
+}
+
 complete || unpack
 own
+program=$unpacked
+# An image has the program in a place of its own, and this script without the archive.
+if serves "$@" && [ "${is_installed:-}" != yes ] && keep; then program=$kept; fi
 
 # The entry point of the image replaces itself by another program, which only a shell can do.
 if [ "${1:-}" = entrypoint ]; then
@@ -88,8 +121,8 @@ case ${1:-} in backup | restore) renice -n 10 -p $$ >/dev/null 2>&1 || true ;; e
 # @CGROUP_LIMITS@
 # Deno raises its limit of open files to this, but cannot read it.
 KV_OPEN_FILES=$(ulimit -Hn)
-export KV_OPEN_FILES KV_SELF="$self" DENO_DIR="$unpacked/deno-dir" DENO_NO_UPDATE_CHECK=1
+export KV_OPEN_FILES KV_SELF="$self" DENO_DIR="$program/deno-dir" DENO_NO_UPDATE_CHECK=1
 exec "$unpacked/deno" run --quiet --no-config --no-lock --cached-only --no-npm --no-remote \
-  @FLAGS@ ${run:+"$run"} "$unpacked/main.js" "$@"
+  @FLAGS@ ${run:+"$run"} "$program/main.js" "$@"
 exit
 __PAYLOAD__

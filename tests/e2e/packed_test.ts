@@ -64,7 +64,7 @@ async function packLittle(directory: string): Promise<string> {
   await Deno.mkdir(payload);
   await Deno.writeTextFile(
     `${payload}/deno`,
-    '#!/bin/sh\ncat "${0%/*}/main.js" "${0%/*}/part.js" && echo kv 1\n',
+    '#!/bin/sh\ncat "${0%/*}/main.js" "${0%/*}/part.js" && echo kv 1 && echo "${SHOW:+$DENO_DIR $*}" | tr -d "\\n" >&2\n',
     {
       mode: 0o755,
     },
@@ -187,4 +187,30 @@ Deno.test("the build does not take Deno for kv", async () => {
   const { code, err } = await runKv([`${directory.path}/kv`], { program });
   assertEquals(code, 1);
   assertMatch(err, /is not a working kv/);
+});
+
+Deno.test("packed: a server runs from a copy outside the cache, and a command from the cache", async () => {
+  await using directory = await TempDirectory.make();
+  const program = await packLittle(directory.path);
+  const home = `${directory.path}/home`;
+  /** The directories from which the runtime is told to load. */
+  const placesOf = async (args: string[], env = {}) => {
+    const { stderr } = await new Deno.Command(program, {
+      args,
+      clearEnv: true,
+      env: { HOME: home, SHOW: "yes", ...env },
+    })
+      .output();
+    const paths = new TextDecoder().decode(stderr).match(/\S+\/(main\.js|deno-dir)/g)!;
+    assert(Deno.statSync(paths[1]!.replace("main.js", "part.js")).isFile);
+    return [...new Set(paths.map((path) => path.split("/").slice(0, -2).join("/")))];
+  };
+  assertEquals(await placesOf(["get", "server"]), [`${home}/.cache/kv`]);
+  for (const args of [["server"], ["data"], ["standby"], ["master"], ["redis"], ["--cfg", "x", "up"]]) {
+    assertEquals(await placesOf(args), [`${home}/.local/state/kv-programs`]);
+  }
+  assertEquals(await placesOf(["server"], { STATE_DIRECTORY: `${home}/a:${home}/b` }), [
+    `${home}/a/kv-programs`,
+  ]);
+  assertEquals(await placesOf(["server"], { XDG_STATE_HOME: program }), [`${home}/.cache/kv`]);
 });

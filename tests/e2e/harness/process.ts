@@ -7,8 +7,10 @@ import { freePort } from "./ports.ts";
 const PROJECT = `${import.meta.dirname}/../../../`;
 const BINARY = Deno.env.get("KV_BIN");
 const CACHE = Deno.env.get("KV_BIN_CACHE");
-/** The packed executable unpacks itself once per test run, and not into the user's cache. */
-export const BINARY_ENV: Record<string, string> = CACHE === undefined ? {} : { XDG_CACHE_HOME: CACHE };
+/** The packed executable unpacks itself once per test run, and not into the user's directories. */
+export const BINARY_ENV: Record<string, string> = CACHE === undefined
+  ? {}
+  : { XDG_CACHE_HOME: CACHE, STATE_DIRECTORY: CACHE };
 
 export const kvProgram = BINARY ?? `${PROJECT}scripts/kv`;
 
