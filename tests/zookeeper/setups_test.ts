@@ -14,6 +14,7 @@ import type { Config } from "../../core/platform/config.ts";
 import type { World } from "../../core/platform/ports.ts";
 import { systemClock, systemRandom } from "../../core/platform/system.ts";
 import { needs } from "../runner/tools.ts";
+import { javaCommand, OPTION_VARIABLES } from "../../core/host/zookeeper/java.ts";
 
 function options(server: string, logged: string[] = []): ZooKeeperOptions {
   return {
@@ -132,14 +133,27 @@ Deno.test("ZooKeeper: a server that never completes the TLS handshake times out"
 });
 
 Deno.test("ZooKeeper: one that requires a login is refused by name", needs("zookeeper"), async () => {
-  Deno.env.set(
-    "JAVA_TOOL_OPTIONS",
-    "-Dzookeeper.enforce.auth.enabled=true -Dzookeeper.enforce.auth.schemes=digest",
-  );
-  await using ensemble = await temporaryEnsemble(1).finally(() => Deno.env.delete("JAVA_TOOL_OPTIONS"));
+  await using ensemble = await temporaryEnsemble(1);
+  const server = ensemble.server(1);
+  await server.stop();
+  const command = await javaCommand(server.directory);
+  const login = ["-Dzookeeper.enforce.auth.enabled=true", "-Dzookeeper.enforce.auth.schemes=digest"];
+  server.start({ ...command, args: [...login, ...command.args] }, ensemble.servers);
+  await ensemble.start();
   const logged: string[] = [];
   const session = await zookeeperCoordinator(options(ensemble.addresses, logged)).open();
   await assertRejects(() => session.get("/kv"), CoordinatorError, "requires a login");
   assertMatch(logged.join(), /requires a login \(SASL or digest\), which kv does not support/);
   await session.close();
 });
+
+Deno.test(
+  "ZooKeeper: it starts although the host has options for Java that contradict kv's",
+  needs("zookeeper"),
+  async () => {
+    for (const name of OPTION_VARIABLES) Deno.env.set(name, "-XX:+UseG1GC");
+    const restore = () => OPTION_VARIABLES.forEach((name) => Deno.env.delete(name));
+    await using ensemble = await temporaryEnsemble(1).finally(restore);
+    assertEquals(await ensemble.server(1).mode(), "standalone");
+  },
+);

@@ -17,6 +17,12 @@ const ENCRYPTION_JARS = [
   ...["transport-native-epoll", "transport-native-unix-common"],
 ].map((part) => `netty-${part}`);
 
+/**
+ * The variables whose options Java adds to its command line. A host sets them for its other programs, and Java refuses
+ * some of them beside kv's own options.
+ */
+export const OPTION_VARIABLES = ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS"];
+
 /** The command that starts a server. */
 export interface JavaCommand {
   readonly java: string;
@@ -79,8 +85,9 @@ export function serverArguments({ args }: JavaCommand, configurationPath: string
 
 async function expectRuns(java: string): Promise<void> {
   try {
-    const { success } = await new Deno.Command(java, { args: ["-version"], stdout: "null", stderr: "null" })
-      .output();
+    const env = Object.fromEntries(OPTION_VARIABLES.map((name) => [name, ""]));
+    const command = new Deno.Command(java, { args: ["-version"], env, stdout: "null", stderr: "null" });
+    const { success } = await command.output();
     if (success) return;
   } catch {
     // Not there, or not a program.

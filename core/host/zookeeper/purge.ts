@@ -4,7 +4,7 @@
  */
 
 import { dirname } from "node:path";
-import { type JavaCommand, serverArguments } from "./java.ts";
+import { type JavaCommand, OPTION_VARIABLES, serverArguments } from "./java.ts";
 
 const CHECK_PERIOD_SECONDS = 5;
 /** The number of snapshots that a purge keeps. ZooKeeper's tool allows no fewer. */
@@ -27,8 +27,8 @@ done`;
  * A shell script that starts {@link PURGE_LOOP} in the background, and then runs ZooKeeper by `exec`, so that ZooKeeper
  * has the script's process ID.
  */
-const LAUNCHER =
-  `SERVER=$$ DATA=$2 JAVA=$3 CLASSPATH=$4 LC_ALL=C.UTF-8 /bin/sh -c "$1" </dev/null >/dev/null 2>&1 &
+const LAUNCHER = `unset ${OPTION_VARIABLES.join(" ")}
+SERVER=$$ DATA=$2 JAVA=$3 CLASSPATH=$4 LC_ALL=C.UTF-8 /bin/sh -c "$1" </dev/null >/dev/null 2>&1 &
 shift 4
 exec "$@"`;
 
