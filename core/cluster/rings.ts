@@ -1,7 +1,7 @@
 /** The newest ring that a process knows: kept in memory, saved to disk by nodes, and served to clients. */
 
 import { identify, maySeeHashes, usersShownTo } from "../acl/disclosure.ts";
-import { known } from "../platform/assert.ts";
+import { known, looking } from "../platform/assert.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
 import type { Caller, Cancel, Clock, Disk, Incoming, Log, Outgoing, Services } from "../platform/ports.ts";
@@ -11,6 +11,7 @@ import { contradiction, ringFromJson, ringToJson, ringToMessage } from "../ring/
 import { fnv1a32, slotOfBytes } from "../ring/keys.ts";
 import { isBlank, membersOf, type Ring, sameRef } from "../ring/ring.ts";
 import { routing } from "../rpc/messages.ts";
+import { Trouble } from "../platform/troubles.ts";
 import type { PingReply, StatusReply, WatchRingRequest } from "../../proto/gen/kv/v1/kv.ts";
 import { Ring as RingMessage } from "../../proto/gen/kv/v1/ring.ts";
 
@@ -70,13 +71,17 @@ export class SavedRing {
   #saving: Promise<void> | undefined;
   #cancel: Cancel | undefined;
   #notBeforeMs = 0;
+  #cancelRetry: Cancel | undefined;
+  readonly #trouble: Trouble;
 
   constructor(
     private readonly clock: Clock,
     private readonly disk: Disk,
     private readonly directory: string,
     private readonly log: Log,
-  ) {}
+  ) {
+    this.#trouble = new Trouble({ clock, log }, "saved-ring");
+  }
 
   /** Returns the ring of this cluster that was saved last, if there is one that can be read. */
   load(clusterId: string | undefined): Ring | undefined {
@@ -104,7 +109,15 @@ export class SavedRing {
     if (this.#next !== undefined) await this.idle();
   }
 
+  /** Makes a last attempt to save what is pending. */
+  async close(): Promise<void> {
+    await this.idle();
+    this.#cancelRetry?.();
+    this.#trouble.clear();
+  }
+
   #start(): void {
+    this.#cancelRetry?.();
     this.#cancel?.();
     this.#cancel = undefined;
     this.#saving = this.#replace(known(this.#next, "the ring to be saved")).finally(() => {
@@ -120,8 +133,10 @@ export class SavedRing {
     const content = new TextEncoder().encode(ringToJson(ring) + "\n");
     try {
       await replaceFile(this.disk, this.directory, SAVED_NAME, [content]);
+      this.#trouble.resolve();
     } catch (error) {
-      this.log("debug", "the ring could not be saved", { error: messageOf(error) });
+      this.#trouble.report(error);
+      this.#cancelRetry = this.clock.after(SAVE_PERIOD_MS, () => this.save(this.#next ?? ring));
     }
   }
 }
@@ -154,7 +169,7 @@ export function bindRouting(
   });
   services.unary(routing.identify, (_, caller) => identify(caller, rings.version));
   services.unary(routing.ping, () => self.ping());
-  services.unary(routing.status, (_, caller) => self.status(caller));
+  services.unary(routing.status, (_, caller) => looking(() => self.status(caller)));
 }
 
 /** The ring, with as much of the users as the caller may see. */

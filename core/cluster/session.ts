@@ -14,12 +14,10 @@ import { messageOf } from "../platform/errors.ts";
 import type { GracefulStop } from "../platform/graceful_stop.ts";
 import type { Address, Cancel } from "../platform/ports.ts";
 import type { TlsWorld } from "../tls/transition.ts";
+import { Trouble } from "../platform/troubles.ts";
 
 /** The longest backoff before a server reads the coordinator's state again after a failure. Half of it is jitter. */
 const RETRY_MS = 300;
-
-/** The loop logs a warning after this many consecutive failures: about ten seconds. */
-const FAILURES_BEFORE_WARNING = 40;
 
 /** The dependencies and settings of a master or a node. */
 export interface ServerOptions {
@@ -65,6 +63,7 @@ export class SessionLoop {
   #hasParents = false;
   /** How many attempts in a row to read the coordinator's state, and act on it, have failed. */
   #failures = 0;
+  readonly #trouble: Trouble;
   #wanted = false;
   #running: Promise<void> | undefined;
   #halted = false;
@@ -75,7 +74,9 @@ export class SessionLoop {
     private readonly options: Pick<ServerOptions, "world" | "coordinator" | "config">,
     private readonly periodMs: number,
     private readonly user: SessionUser,
-  ) {}
+  ) {
+    this.#trouble = new Trouble(options.world, "coordinator");
+  }
 
   /** The state of the present session; `suspended` while there is none. */
   get state(): SessionState {
@@ -102,6 +103,7 @@ export class SessionLoop {
     this.#halted = true;
     this.#cancelTimer();
     await this.#running;
+    this.#trouble.clear();
     await this.#session?.close();
   }
 
@@ -114,13 +116,13 @@ export class SessionLoop {
       try {
         await this.#pass();
         this.#failures = 0;
+        this.#trouble.resolve();
       } catch (error) {
         this.#failures = error instanceof NotAdmittedError ? 0 : this.#failures + 1;
-        const level = this.#failures === FAILURES_BEFORE_WARNING ? "warn" : "debug";
-        log(level, "a coordinator call failed; retrying", {
-          error: messageOf(error),
-          failures: this.#failures,
-        });
+        log("debug", "a pass over the coordinator has failed", { error: messageOf(error) });
+        // A machine that waits for its peers says so itself.
+        if (error instanceof NotAdmittedError) this.#trouble.clear();
+        else this.#trouble.report(error);
         pauseMs = RETRY_MS / 2 + random.below(RETRY_MS / 2);
       }
     }

@@ -6,8 +6,9 @@
 import type { RingKeeper } from "./rings.ts";
 import { SECRET_BYTES, type Secrets } from "./secrets.ts";
 import { type Coordinator, hasFault, type Session } from "../coordination/coordinator.ts";
-import { KvError, messageOf } from "../platform/errors.ts";
+import { KvError } from "../platform/errors.ts";
 import type { World } from "../platform/ports.ts";
+import { Trouble } from "../platform/troubles.ts";
 
 const POLL_MS = 1000;
 /** A former secret stays valid this long, so that every machine that reaches the coordinator has the new one. */
@@ -36,13 +37,12 @@ export class SharedSecret {
 
   /** Polls the coordinator for the secret and adopts it, until {@link stop} is called. */
   async run(): Promise<void> {
-    const { clock, log } = this.options;
+    const trouble = new Trouble(this.options, "secret");
     while (!this.#isStopped) {
-      await this.#step().catch((error) =>
-        log("debug", "the secret was not read", { error: messageOf(error) })
-      );
-      await clock.sleep(POLL_MS);
+      await this.#step().then(() => trouble.resolve(), (error) => trouble.report(error));
+      await this.options.clock.sleep(POLL_MS);
     }
+    trouble.clear();
     await this.#session?.close();
   }
 

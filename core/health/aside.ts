@@ -6,6 +6,7 @@ import { readOnlySlots } from "./slots.ts";
 import { duration, size } from "../platform/quantities.ts";
 import { placementOf } from "../ring/placement.ts";
 import { membersOf, type NodeRef, sameRef, type Straggling } from "../ring/ring.ts";
+import { troubleAt } from "./troubles.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
 type Cause = Straggling | "full-disk";
@@ -51,8 +52,13 @@ const WORDINGS: Readonly<Record<Cause, Wording>> = {
 /** Returns the check that reports the nodes which have stepped aside for this cause. */
 export function asideFor(cause: Cause): (view: ClusterView) => Finding[] {
   const { symptom, remedy, returns } = WORDINGS[cause];
+  // The master takes a disk that has lost files for a full one. The node's own report has the true cause.
+  const isExplained = (view: ClusterView, ref: NodeRef) =>
+    troubleAt(view.replyOf(ref), "files-gone") !== undefined;
   return (view) =>
-    membersOf(view.ring).filter(({ ref, unfit }) => unfit === cause && view.isAlive(ref)).map(({ ref }) =>
+    membersOf(view.ring).filter(({ ref, unfit }) =>
+      unfit === cause && view.isAlive(ref) && !isExplained(view, ref)
+    ).map(({ ref }) =>
       degraded(
         `${view.nameOf(ref)} has stepped aside for ${symptom(view.replyOf(ref) ?? {})}. ${
           effectOf(view, ref)

@@ -3,6 +3,7 @@
 import type { Finding } from "./finding.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import { type NodeRef, sameRef, unfitnessOf } from "../ring/ring.ts";
+import { troubleAt } from "./troubles.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
 /** The slots whose writes a node refuses: its own, and those that cannot do without a follower whose disk is full. */
@@ -24,12 +25,17 @@ export function hasFullDisk(view: ClusterView, ref: NodeRef): boolean {
   return reply !== undefined && reply.refusesWrites !== "" && !reply.isOutOfMemory;
 }
 
-/** The nodes that refuse writes for lack of space, unless they have stepped aside. */
+/** The nodes that refuse writes for lack of space or of their files, unless they have stepped aside. */
 export function fullDisks(view: ClusterView): Finding[] {
   return view.servers.flatMap(({ reply }) => {
     if (reply?.node === undefined || !hasFullDisk(view, reply.node)) return [];
     const { node, refusesWrites } = reply;
     const stopped = slotsStoppedBy(view, node, reply);
+    const lost = troubleAt(reply, "files-gone");
+    if (lost !== undefined) {
+      const what = `${view.nameOf(node)} refuses writes, because its files are gone`;
+      return stopped.length === 0 ? [] : [{ state: "unavailable", what, todo: lost.todo, slots: stopped }];
+    }
     // `asideFor` reports a node that has stepped aside for this reason.
     if (stopped.length === 0 && unfitnessOf(view.ring, node) === "full-disk") return [];
     return [{

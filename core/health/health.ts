@@ -21,6 +21,9 @@ import { singlePointsOfFailure } from "./survival.ts";
 import { machineProblems } from "./voters.ts";
 import type { ServerStatus } from "../client/api.ts";
 import type { Ring } from "../ring/ring.ts";
+import { type TroubleFinding, troubleFindings } from "./troubles.ts";
+import { TROUBLE_TYPES } from "../platform/trouble_types.ts";
+import { outdatedCertificates } from "./certificates.ts";
 
 /**
  * The verdicts on a cluster. A _healthy_ one survives the failures that it is built for. In a _degraded_ one all keys
@@ -47,10 +50,11 @@ interface Problem extends Finding {
 }
 
 /**
- * The health checks, in the order in which their problems are listed. Voters and an old ring come first, because all
+ * The health checks, in the order in which their problems are listed. Certificates, voters and an old ring come first, because all
  * else may be their effect.
  */
 const CHECKS: readonly (readonly [kind: string, check: (view: ClusterView) => Finding[]])[] = [
+  ["certificates", ({ servers }) => outdatedCertificates(servers)],
   ["voters", ({ servers }) => machineProblems(servers)],
   ["coordinator", oldRing],
   ["coordinator", displacedNodes],
@@ -79,25 +83,45 @@ const CHECKS: readonly (readonly [kind: string, check: (view: ClusterView) => Fi
 ];
 
 /** What a problem can be about. The metrics count the problems by these. */
-export const PROBLEM_KINDS: readonly string[] = [...new Set(CHECKS.map(([kind]) => kind))];
+export const PROBLEM_KINDS: readonly string[] = [
+  ...new Set([...CHECKS.map(([kind]) => kind), ...Object.values(TROUBLE_TYPES).map(({ kind }) => kind)]),
+];
 
 /** Judges the cluster by its ring and its servers' statuses. `ring` is undefined if no server returned it. */
 export function healthOf(ring: Ring | undefined, servers: readonly ServerStatus[]): Health {
   if (ring === undefined) {
-    const { what, todo } = machineProblems(servers)[0] ?? whyNoRing(servers);
-    const problem = problemOf("servers", { state: "unavailable", what, todo, slots: [] }, Pods.of(servers));
-    return { state: "unavailable", problems: [problem], notes: [] };
+    const [outdated] = outdatedCertificates(servers);
+    const { what, todo } = outdated ?? machineProblems(servers)[0] ?? whyNoRing(servers);
+    const kind = outdated === undefined ? "servers" : "certificates";
+    const problem = problemOf(kind, { state: "unavailable", what, todo, slots: [] }, Pods.of(servers));
+    return { state: "unavailable", problems: withTroubles([problem], servers), notes: [] };
   }
   const view = new ClusterView(ring, servers);
-  const found = CHECKS.flatMap(([kind, check]) =>
+  const checked = CHECKS.flatMap(([kind, check]) =>
     check(view).map((finding) => problemOf(kind, finding, view.pods))
   );
+  const found = withTroubles(checked, servers);
   const problems = found.length > 0
     ? found
     : singlePointsOfFailure(view).map((each) => problemOf("replicas", each, view.pods));
   const isAvailable = problems.every(({ state }) => state !== "unavailable");
   const state = !isAvailable ? "unavailable" : problems.length > 0 ? "degraded" : "healthy";
   return { state, problems, notes: notesOn(view, isAvailable) };
+}
+
+/**
+ * Adds the servers' own troubles to the problems that the checks have found. They come first, since they are causes. One
+ * whose cause a check has quoted is left out.
+ */
+function withTroubles(checked: readonly Problem[], servers: readonly ServerStatus[]): Problem[] {
+  const problemsOf = (troubles: readonly TroubleFinding[]) =>
+    troubles.map(({ kind, state, what, todo, slots }) =>
+      problemOf(kind, { state, what, todo, slots }, Pods.of(servers))
+    );
+  const troubles = troubleFindings(servers);
+  const isQuoted = ({ cause }: TroubleFinding) => checked.some(({ what }) => what.includes(cause));
+  const problems = [...problemsOf(troubles.filter((each) => !each.isSymptom && !isQuoted(each))), ...checked];
+  return problems.length > 0 ? problems : problemsOf(troubles);
 }
 
 function problemOf(kind: string, finding: Finding, pods: Pods | undefined): Problem {

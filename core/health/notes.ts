@@ -10,12 +10,14 @@ import { indispensable, indispensableZones } from "./survival.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import { isDrained } from "../ring/departures.ts";
 import { membersOf } from "../ring/ring.ts";
+import { troubleNotes } from "./troubles.ts";
 
 /** Returns the notes on a cluster, as whole sentences. `isAvailable` says that all keys can be read and written. */
 export function notesOn(view: ClusterView, isAvailable: boolean): string[] {
   return [
     ...isAvailable ? whatItSurvives(view) : [],
     ...oneDiskNotes(view),
+    ...troubleNotes(view.servers),
     ...tlsNotes(view),
     ...differentSettings(view),
     ...overload(view),

@@ -93,7 +93,9 @@ export class Pods {
   }
 
   #wayFor(kind: string, todo: string): string | undefined {
-    if (kind === "disks") return `enlarge a volume with ${this.kubectl("edit pvc data-POD")}`;
+    if (kind === "disks" && /space|disk/.test(todo)) {
+      return `enlarge a volume with ${this.kubectl("edit pvc data-POD")}`;
+    }
     if (todo.includes("--memory-bytes-max")) return `run ${this.helm("resources.limits.memory=SIZE")}`;
     if (todo.includes("CPU limit")) return `run ${this.helm("resources.requests.cpu=N")}`;
     if (!["voters", "coordinator", "keys", "links", "servers", "replicas"].includes(kind)) return undefined;

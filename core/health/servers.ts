@@ -8,6 +8,7 @@ import { type ClusterView, startedAs } from "./cluster_view.ts";
 import type { ServerStatus } from "../client/api.ts";
 import { isLoginProblem, KvError, UnreachableError } from "../platform/errors.ts";
 import { membersOf, standInOf } from "../ring/ring.ts";
+import { wrongDateOf } from "./certificates.ts";
 
 /** Why no server has returned the ring. */
 export function whyNoRing(servers: readonly ServerStatus[]): Cause {
@@ -81,6 +82,8 @@ export function silentNodes(view: ClusterView): Finding[] {
     const { ref, address } = member;
     const name = view.nameOf(ref);
     const { error } = view.servers.find((server) => server.address === address) ?? {};
+    // `outdatedCertificates` reports it.
+    if (wrongDateOf(error) !== undefined) return [];
     if (isLoginProblem(error)) {
       const todo = loginAdvice(view.servers, error);
       return degraded(`${name} runs, but this command cannot log in there: ${error?.message}`, todo);

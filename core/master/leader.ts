@@ -128,9 +128,10 @@ export class Leader {
     return this.#inCharge && this.halted === undefined;
   }
 
-  /** The number of slots in each state, for metrics, or undefined while this master is not in charge. */
+  /** The number of slots in each state, for metrics, or undefined while this master is not in charge or has no ring. */
   get slots(): ReturnType<typeof slotStates> | undefined {
-    return this.inCharge ? slotStates(this.#view()) : undefined;
+    if (!this.inCharge || this.#stored === undefined) return undefined;
+    return slotStates({ ring: this.#stored.ring, lost: this.#watch.lost() });
   }
 
   /** The registered nodes that have the data of another cluster, and wait for an operator. */

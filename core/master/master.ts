@@ -40,6 +40,7 @@ import { followTlsStage } from "../ring/tls.ts";
 import { admin } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import { Health } from "../rpc/health.ts";
+import { troublesStatus } from "../platform/troubles.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 import type { RefusedProposal } from "../../proto/gen/kv/v1/cluster.ts";
 import type { Ring as RingMessage } from "../../proto/gen/kv/v1/ring.ts";
@@ -352,7 +353,7 @@ export class Master implements SessionUser {
   #bind(services: Services): void {
     bindRouting(services, this.#rings, this.options.world.clock, {
       ping: () => ({ ...this.#ping(), isStopping: this.#isStopping || undefined }),
-      status: () => this.#status(),
+      status: () => this.status(),
     });
     bindHistory(services, this.#rings, this.options.world.clock);
     bindKeyCalls(services, this.#rings, this.options.world);
@@ -546,7 +547,8 @@ export class Master implements SessionUser {
     return { role: "master", active: this.active, ringVersion: this.#rings.version, node: undefined };
   }
 
-  #status(): StatusReply {
+  /** The master's part of `kv status`. */
+  status(): StatusReply {
     const foreign = this.#leader?.foreignNodes ?? [];
     return {
       ...this.#ping(),
@@ -569,6 +571,7 @@ export class Master implements SessionUser {
       traffic: undefined,
       archive: this.#archiving.archiver?.status(),
       ...settingsStatus(this.options, "master"),
+      troubles: troublesStatus(this.options.world.clock),
     };
   }
 }

@@ -3,13 +3,14 @@
 import { protectTree } from "../cluster/registry.ts";
 import type { ServerOptions } from "../cluster/session.ts";
 import { known } from "../platform/assert.ts";
-import { KvError, messageOf } from "../platform/errors.ts";
+import { KvError } from "../platform/errors.ts";
 import type { Address, Cancel } from "../platform/ports.ts";
 import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import { type TlsMode, tlsModeOf } from "../tls/transition.ts";
 import { membersOf, type Ring } from "../ring/ring.ts";
 import { nextTlsStage, type TlsChange, tlsStageOf } from "../ring/tls.ts";
 import { routing } from "../rpc/messages.ts";
+import { Trouble } from "../platform/troubles.ts";
 
 const POLL_MS = 500;
 
@@ -33,16 +34,19 @@ export class TlsStages {
   #renewed: string | undefined;
   #isStopped = false;
 
-  constructor(private readonly options: TlsStagesOptions, private readonly host: Host) {}
+  readonly #trouble: Trouble;
+
+  constructor(private readonly options: TlsStagesOptions, private readonly host: Host) {
+    this.#trouble = new Trouble(options.world, "tls-transition");
+  }
 
   /** Begins to poll the servers, unless the ring's stage is settled. Call it for each new ring. */
   wake(ring: Ring): void {
-    if (this.#isStopped || this.#cancel !== undefined || !this.#mayAdvance(ring)) return;
-    const { clock, log } = this.options.world;
+    if (this.#cancel !== undefined) return;
+    if (this.#isStopped || !this.#mayAdvance(ring)) return this.#trouble.clear();
+    const { clock } = this.options.world;
     this.#cancel = clock.after(POLL_MS, async () => {
-      await this.#step().catch((error) => {
-        log("warn", "a step of turning TLS on has failed; retrying", { error: messageOf(error) });
-      });
+      await this.#step().then(() => this.#trouble.resolve(), (error) => this.#trouble.report(error));
       this.#cancel = undefined;
       this.wake(this.host.ring() ?? ring);
     });
@@ -51,6 +55,7 @@ export class TlsStages {
   stop(): void {
     this.#isStopped = true;
     this.#cancel?.();
+    this.#trouble.clear();
   }
 
   /**

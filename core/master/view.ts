@@ -89,7 +89,7 @@ export interface Inspection {
 }
 
 /** Counts the slots by state, for metrics. A slot may be in several states. */
-export function slotStates({ ring, lost }: View): Readonly<Record<string, number>> {
+export function slotStates({ ring, lost }: Pick<View, "ring" | "lost">): Readonly<Record<string, number>> {
   const { wanted } = placementOf(ring);
   const isLiving = ({ id }: NodeRef) => !lost.has(id);
   const living = membersOf(ring).filter(({ ref, leaving }) => !leaving && isLiving(ref)).length;

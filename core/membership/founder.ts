@@ -63,6 +63,7 @@ export class Founder {
       const committed = present(survey).filter((machine) => machine.generation?.id === generation.id);
       const hasCommitted = (id: string) => committed.some(({ nodeId }) => nodeId === id);
       if (!generation.participants.every(({ nodeId }) => hasCommitted(nodeId))) return;
+      if (!await this.server.mayFound()) return;
       const ring = await this.#ringOf(generation, await this.#collect(generation));
       await this.server.found(survey);
       this.#pending = { generationId: generation.id, ring };

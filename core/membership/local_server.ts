@@ -9,6 +9,7 @@ import { generationMates, isMajority, isVoter, newestVoters, ownVoterId } from "
 import type { LocalZooKeeper, Setup } from "./zookeeper.ts";
 import type { Session } from "../coordination/coordinator.ts";
 import type { Address, World } from "../platform/ports.ts";
+import { Trouble } from "../platform/troubles.ts";
 
 /**
  * After a power loss, a member waits until each missing peer has been greeted in vain for this long, so that the master
@@ -63,6 +64,8 @@ export class LocalServer {
   #isListening = false;
   #trial: { readonly atMs: number; readonly failure: string | undefined } | undefined;
   #isOnTrial = false;
+  /** Reported when the server ends by itself or fails a test start, until it serves. */
+  readonly #trouble: Trouble;
 
   /**
    * `preferredId` is the ZooKeeper server ID that this machine takes if it is free. `lostLeader` is called when the
@@ -74,6 +77,7 @@ export class LocalServer {
     private readonly preferredId: number,
     private readonly lostLeader: () => void,
   ) {
+    this.#trouble = new Trouble(world, "zookeeper");
   }
 
   /** The ID under which the server runs; 0 if it does not. */
@@ -125,6 +129,17 @@ export class LocalServer {
     return this.#session?.state === "connected" ? this.#session : undefined;
   }
 
+  /**
+   * Whether {@link found} may be called now. If the server of an earlier call has ended, this reports its output, and
+   * tests whether ZooKeeper can run at all.
+   */
+  async mayFound(): Promise<boolean> {
+    const hasEnded = this.#setup?.isFounder === true && !this.zooKeeper.isRunning;
+    if (hasEnded) this.#reportEnd();
+    if (hasEnded || this.failure !== undefined) await this.try();
+    return this.failure === undefined;
+  }
+
   /** Starts an ensemble of one, without data. */
   async found({ own }: Survey): Promise<void> {
     await this.clear();
@@ -144,9 +159,8 @@ export class LocalServer {
     const failure = await this.zooKeeper.trial();
     if (!this.#isOnTrial) return;
     this.#isOnTrial = false;
-    if (failure !== undefined && this.failure === undefined) {
-      this.world.log("error", "ZooKeeper cannot run, even without data; retrying", { reason: failure });
-    }
+    if (failure !== undefined) this.#trouble.report(failure);
+    else if (this.failure !== undefined) this.#trouble.resolve();
     this.#trial = { atMs: this.world.clock.monotonicMs(), failure };
     if (failure !== undefined) this.#starts = 0;
   }
@@ -185,14 +199,19 @@ export class LocalServer {
       return await this.#mendElection(survey);
     }
     if (this.world.clock.monotonicMs() < this.#notBeforeMs) return;
-    if (this.#setup !== undefined) {
-      this.world.log("warn", "ZooKeeper has ended, and starts again", { output: this.zooKeeper.output });
-    }
+    if (this.#setup !== undefined) this.#reportEnd();
     if (TRIALS_AFTER_STARTS.includes(this.#starts)) {
       await this.try();
       if (!this.isTried) return;
     }
     this.#start(this.#setupOf(survey, id));
+  }
+
+  #reportEnd(): void {
+    const { output } = this.zooKeeper;
+    // One end is no fault yet: a renewal of the certificates ends the server too.
+    if (this.#starts === 0) this.world.log("warn", "ZooKeeper has ended, and starts again", { output });
+    else this.#trouble.report(output.replaceAll("\n", " ") || "it has ended without a message");
   }
 
   /** Ends the server, which reads its limits only when it starts. That run does not count as a failed start. */
@@ -216,7 +235,10 @@ export class LocalServer {
 
   /** Opens {@link session} in the background, unless it is open. */
   connect(): void {
-    if (this.session !== undefined) this.#starts = 0;
+    if (this.session !== undefined) {
+      this.#starts = 0;
+      this.#trouble.resolve();
+    }
     const isAlive = this.#session?.state === "connected" || this.#session?.state === "suspended";
     if (isAlive || this.#isConnecting) return;
     this.#isConnecting = true;

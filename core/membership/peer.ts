@@ -37,7 +37,7 @@ import {
 } from "./voters.ts";
 import { pathsBelow } from "../cluster/registry.ts";
 import { known } from "../platform/assert.ts";
-import { KvError, messageOf } from "../platform/errors.ts";
+import { KvError } from "../platform/errors.ts";
 import type { GracefulStop } from "../platform/graceful_stop.ts";
 import { SINGLE_SLOT } from "../platform/limits.ts";
 import type { Address, Call, Cancel, Services } from "../platform/ports.ts";
@@ -49,6 +49,7 @@ import type { RecoverRequest, RecoveryPlan } from "../../proto/gen/kv/v1/admin.t
 import type { MachineProblem, MachineStatus } from "../../proto/gen/kv/v1/kv.ts";
 import { type Generation, type Greeting, Origin } from "../../proto/gen/kv/v1/peers.ts";
 import { layoutOfGreeting } from "./layouts.ts";
+import { Trouble } from "../platform/troubles.ts";
 
 /**
  * The pause between two rounds of greeting the other machines, while something is amiss. `CALM_PAUSE_MS` applies while
@@ -72,6 +73,7 @@ export class Peer {
   readonly #secretSwitch: SecretSwitch;
   readonly #portWatch: PortWatch;
   readonly #late: LateGreetings;
+  readonly #trouble: Trouble;
   #attached: { readonly state: LocalState; readonly founder: Founder } | undefined;
   /** The other machines' replies in the last round of greetings, or undefined before the first round. */
   #answers: Answers | undefined;
@@ -103,6 +105,7 @@ export class Peer {
     );
     this.coordinator = new Gate(zooKeeper.coordinator);
     this.#server = new LocalServer(world, zooKeeper, listed.id, () => this.#hurry());
+    this.#trouble = new Trouble(world, "peers");
     this.#late = new LateGreetings(world);
     this.#portWatch = new PortWatch(world.clock, zooKeeper);
     this.#secretSwitch = new SecretSwitch(options.secrets, options.config.root);
@@ -234,6 +237,7 @@ export class Peer {
 
   #halt(): void {
     this.#isHalted = true;
+    this.#trouble.clear();
     this.#cancelPause();
   }
 
@@ -244,13 +248,12 @@ export class Peer {
       this.#isResting = false;
       try {
         await this.#changes.run(() => this.#round());
+        this.#trouble.resolve();
         const isCalm = this.coordinator.isOpen && this.#server.session &&
           this.#problem(this.#lastSurvey()) === undefined;
         this.#pause(isCalm ? CALM_PAUSE_MS : BUSY_PAUSE_MS);
       } catch (error) {
-        this.#logRarely("warn", "a step of joining the peers has failed; retrying", {
-          error: messageOf(error),
-        });
+        this.#trouble.report(error);
         this.#pause(BUSY_PAUSE_MS);
       }
     });
@@ -277,7 +280,7 @@ export class Peer {
     else this.#unservedSinceMs ??= this.options.world.clock.monotonicMs();
     const problem = this.#problem(survey);
     if (problem?.isWaiting) {
-      this.#logRarely("info", "waiting for the other machines", { reason: problem.what, todo: problem.todo });
+      this.#logRarely("waiting for the other machines", { reason: problem.what, todo: problem.todo });
     }
     const decision = decide(survey);
     switch (decision.kind) {
@@ -529,10 +532,10 @@ export class Peer {
     await this.#leaveEnsemble();
   }
 
-  #logRarely(level: "info" | "warn", message: string, fields: Record<string, unknown>): void {
+  #logRarely(message: string, fields: Record<string, unknown>): void {
     const { clock, log } = this.options.world;
     if (clock.monotonicMs() - (this.#loggedMs.get(message) ?? -Infinity) < LOG_PERIOD_MS) return;
     this.#loggedMs.set(message, clock.monotonicMs());
-    log(level, message, fields);
+    log("info", message, fields);
   }
 }

@@ -9,6 +9,7 @@ import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import type { Engine } from "../storage/engine.ts";
 import { isFileFree } from "../txn/slot.ts";
+import { Trouble } from "../platform/troubles.ts";
 
 /**
  * The number of pages of deleted collections that one record of the collector deletes. The record also deletes as many
@@ -48,12 +49,15 @@ export class Collector {
   readonly #goals = new Map<number, number>();
   #isRunning = false;
   #isStopped = false;
+  readonly #trouble: Trouble;
 
   constructor(
     private readonly engine: Engine,
     private readonly ownership: Pick<Ownership, "owners">,
     private readonly clock: Clock,
-  ) {}
+  ) {
+    this.#trouble = new Trouble(engine.options, "cleanup");
+  }
 
   /**
    * Schedules the deletion of the slot's pages that belong to deleted collections, if it has any. Call it whenever an
@@ -113,6 +117,7 @@ export class Collector {
       else appender.whenCommitted(appender.appendEffects(() => effects, true), { done, failed });
     } catch (error) {
       if (!(error instanceof KvError)) throw error;
+      this.#trouble.report(cleanupFailure(slot, error));
       failed();
     }
   }
@@ -149,4 +154,9 @@ export class Collector {
     this.#cursors[slot] = next;
     return effects.length === 0 && rows.length > 0 ? undefined : effects;
   }
+}
+
+/** Describes a failed step for the status, which every user may read. The error about a corrupt value names its key. */
+export function cleanupFailure(slot: number, { code, message }: KvError): string {
+  return `slot ${slot}: ${code === "damaged" ? "a value is corrupt" : message}`;
 }

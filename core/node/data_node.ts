@@ -61,6 +61,7 @@ import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 import { bindSettings } from "../cluster/settings.ts";
 import { followTlsStage } from "../ring/tls.ts";
 import { FieldExpiry } from "./field_expiry.ts";
+import { explainingWait } from "../platform/troubles.ts";
 
 interface DataNodeOptions extends ReportedOptions {
   /** The node's role as long as the ring does not say otherwise. */
@@ -279,7 +280,7 @@ export class DataNode {
       throw error;
     }
     try {
-      await this.#ready.promise;
+      await explainingWait(this.options.world, this.#ready.promise, () => this.#whyNotReady());
     } catch (error) {
       if (!this.#hasLeft) throw error;
       await this.stopped;
@@ -373,6 +374,18 @@ export class DataNode {
     return this.options.peer !== undefined && listed?.address !== this.address;
   }
 
+  /** What a node that has opened its storage still waits for. */
+  #whyNotReady(): string {
+    const problem = this.options.peer?.status()?.problem;
+    if (problem !== undefined) return problem.what;
+    if (this.#membership?.sessionState !== "connected") return "the node has no session at ZooKeeper yet";
+    if (this.#membership.masters.length === 0) {
+      return "no master is running, which must add the node to the ring";
+    }
+    if (this.#listed === undefined) return "no active master has added the node to the ring yet";
+    return "the node has no label yet, or does not serve its slots";
+  }
+
   #checkGoesOn(): void {
     if (this.#stopping !== undefined) throw stoppedEarly();
   }
@@ -406,7 +419,7 @@ export class DataNode {
     this.#slots.bind(services);
     bindRouting(services, this.#rings, clock, {
       ping: () => ({ ...this.#ping(), isStopping: this.#graceful.hasBegun || undefined }),
-      status: (caller) => this.#status(caller),
+      status: (caller) => this.status(caller),
     });
     bindHistory(
       services,
@@ -578,7 +591,8 @@ export class DataNode {
     };
   }
 
-  #status(caller: Caller): StatusReply {
+  /** The node's part of `kv status`. It is available once the node listens. */
+  status(caller: Caller): StatusReply {
     return statusOf({
       options: this.options,
       slots: this.#slots,
@@ -660,7 +674,7 @@ export class DataNode {
     this.#opened?.stop();
     await this.#membership?.stop();
     await this.#listener?.close();
-    await this.#saved.idle();
+    await this.#saved.close();
     const ownership = this.#opened?.ownership;
     // A record that has arrived already may be appended until the engine closes.
     await this.#opened?.engine.close(() => ownership?.cleanStop.save((slot) => ownership.isConfirmed(slot)));

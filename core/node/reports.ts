@@ -13,6 +13,7 @@ import { VERSION } from "../platform/version.ts";
 import { whyUnusable } from "../replication/ownership.ts";
 import { isBlank, type Ring } from "../ring/ring.ts";
 import { refusesRecords } from "../storage/disk_reserve.ts";
+import { troublesStatus } from "../platform/troubles.ts";
 import type { InspectReply, InspectRequest } from "../../proto/gen/kv/v1/cluster.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
@@ -99,7 +100,7 @@ export function statusOf(node: ReportedNode, caller: Caller): StatusReply {
     waiting: waitingKeys(slots.transactions.overdue(), caller, clock.monotonicMs()),
     refusesWrites: slots.engine.shortage || memory.shortage,
     isOutOfMemory: memory.shortage === "" ? undefined : slots.engine.shortage === "",
-    refusesRecords: refusesRecords(freeBytes, limits.reserveBytes) || undefined,
+    refusesRecords: refusesRecords(freeBytes, limits.reserveBytes) || slots.engine.hasLostFiles || undefined,
     isAtMaxmemory: slots.eviction.share >= MEMORY_SHARES.full || undefined,
     ...Number.isFinite(memory.bytesMax) &&
       { memoryBytes: memory.usedBytes, memoryBytesMax: memory.bytesMax },
@@ -124,6 +125,8 @@ export function statusOf(node: ReportedNode, caller: Caller): StatusReply {
     indexes: slots.builds.status(caller),
     links: slots.peers.links,
     ...settingsStatus(options, commandOf(options)),
+    // It comes last, since the check of the disk above may find one.
+    troubles: troublesStatus(clock),
   };
 }
 

@@ -11,6 +11,8 @@ import type { SlotOwner } from "../replication/slot_owner.ts";
 import type { Engine } from "../storage/engine.ts";
 import { bytesOf, isFileFree } from "../txn/slot.ts";
 import { partSizeOf } from "../txn/execution/thresholds.ts";
+import { Trouble } from "../platform/troubles.ts";
+import { cleanupFailure } from "./collector.ts";
 
 /** The longest that the sweep works in one turn. The rows of collections may have to come from the disk. */
 const TURN_MS = 4;
@@ -48,6 +50,7 @@ export class Sweeper {
   #turnEndMs = 0;
   #isRunning = false;
   #isStopped = false;
+  readonly #trouble: Trouble;
 
   constructor(
     private readonly engine: Engine,
@@ -55,6 +58,7 @@ export class Sweeper {
     private readonly clock: Clock,
     config: Pick<Config, "largeRows">,
   ) {
+    this.#trouble = new Trouble(engine.options, "cleanup");
     this.#size = partSizeOf(config);
   }
 
@@ -125,6 +129,7 @@ export class Sweeper {
       });
     } catch (error) {
       if (!(error instanceof KvError)) throw error;
+      this.#trouble.report(cleanupFailure(slot, error));
       failed();
     }
   }

@@ -6,7 +6,7 @@
  * finds them invalid throws a `KvError`.
  */
 
-/** A bug in kv, found by `assert` or `known`. No `catch` sees it: the process has ended by then. */
+/** A bug in kv, found by `assert` or `known`. No `catch` sees it, except around {@link looking}: the process has ended by then. */
 export class Bug extends Error {
   override name = "Bug";
 }
@@ -25,6 +25,23 @@ export function known<T>(value: T | undefined | null, what: string): T {
   return value;
 }
 
+let isLooking = false;
+
+/**
+ * Runs code that only describes the server, as for a scrape or a status. An assertion that fails in it throws, and so
+ * fails that request alone. Such code runs in every state of a server, and it has changed nothing that could spread.
+ * This covers only what `describe` does before it returns.
+ */
+export function looking<T>(describe: () => T): T {
+  const wasLooking = isLooking;
+  isLooking = true;
+  try {
+    return describe();
+  } finally {
+    isLooking = wasLooking;
+  }
+}
+
 /**
  * Reports the bug as an uncaught error, which ends the process here and now. An exception would first meet the
  * `catch` of some caller, written for other errors. It is only thrown where a test listens to "error" and prevents the
@@ -32,6 +49,6 @@ export function known<T>(value: T | undefined | null, what: string): T {
  */
 function end(message: string): never {
   const bug = new Bug(message);
-  reportError(bug);
+  if (!isLooking) reportError(bug);
   throw bug;
 }

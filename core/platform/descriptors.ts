@@ -3,7 +3,8 @@
 import { KvError } from "./errors.ts";
 import type { Cancel } from "./ports.ts";
 import { askShell } from "./shell.ts";
-import { environment } from "./system.ts";
+import { environment, stderrLog, systemClock } from "./system.ts";
+import { Trouble } from "./troubles.ts";
 
 /**
  * The kind of port that has accepted a connection: a Redis port, or any other, over which servers and operators must
@@ -169,9 +170,22 @@ export function requireSpareDescriptors(): void {
 
 /**
  * Loads a module that a running server needs for the first time. Rejects with KvError `unavailable` if descriptors are
- * short.
+ * short. Any other failure lasts until the process ends, so it is reported as a trouble.
  */
 export async function loadModule<Module>(load: () => Promise<Module>): Promise<Module> {
   requireSpareDescriptors();
-  return await load();
+  try {
+    return await load();
+  } catch (error) {
+    reportUnloadable(error);
+    throw error;
+  }
+}
+
+let unloadable: Trouble | undefined;
+
+/** Reports that a file of the program is missing or cannot be loaded. */
+export function reportUnloadable(error: unknown): void {
+  unloadable ??= new Trouble({ clock: systemClock, log: stderrLog("error", "server") }, "program-files");
+  unloadable.report(error);
 }

@@ -282,6 +282,18 @@ class SystemFile implements DiskFile {
     }
   }
 
+  isDeleted(): boolean {
+    return attempt(this.path, "cannot stat the file", () => {
+      try {
+        // The devices are not compared: an overlay file system may name different ones for a path and its open file.
+        return Deno.statSync(this.path).ino !== this.file.statSync().ino;
+      } catch (error) {
+        if (error instanceof Deno.errors.NotFound) return true;
+        throw error;
+      }
+    });
+  }
+
   close(): void {
     this.file.close();
     descriptors().fileClosed();

@@ -152,6 +152,8 @@ export interface DiskFile {
   sync(): Promise<void>;
   /** Runs fdatasync, and blocks until it is done. That is faster than `sync` if little was written. */
   syncNow(): void;
+  /** Whether `path` no longer leads to this file, because it was deleted, moved or replaced. */
+  isDeleted(): boolean;
   close(): void;
 }
 

@@ -1,7 +1,7 @@
 /** Real threads. Node's module is loaded at the first use, which keeps it out of a server's start. */
 
 import type { MessagePort, Worker, WorkerOptions } from "node:worker_threads";
-import { loadModule, requireSpareDescriptors } from "./descriptors.ts";
+import { loadModule, reportUnloadable, requireSpareDescriptors } from "./descriptors.ts";
 import { KvError, messageOf } from "./errors.ts";
 import { type Heap, systemHeap } from "./memory/heap.ts";
 import type { Threads } from "./ports.ts";
@@ -40,6 +40,7 @@ export const systemThreads: Threads = {
     const sent = new Int32Array(new SharedArrayBuffer(4));
     let isClosed = false;
     const died = (error: Error & { code?: string }) => {
+      if (/Module not found/.test(error.message)) reportUnloadable(error);
       if (!isClosed) listener.died(error, error.code === "ERR_WORKER_OUT_OF_MEMORY");
     };
     const started = loadModule(entry).then((url) => {

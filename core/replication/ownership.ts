@@ -15,6 +15,7 @@ import { SlotClocks } from "./slot_clocks.ts";
 import { minInSyncOf } from "../ring/node_count.ts";
 import { addressOf, type NodeRef, type Ring, sameRef, type SlotEntry } from "../ring/ring.ts";
 import type { Engine, SlotView } from "../storage/engine.ts";
+import { Trouble } from "../platform/troubles.ts";
 import type { SalvageReport } from "../../proto/gen/kv/v1/admin.ts";
 import type { Succession } from "../../proto/gen/kv/v1/cluster.ts";
 
@@ -346,6 +347,7 @@ class Salvages {
   /** The slots whose salvages have ended, and of which the listener has not been told yet. */
   readonly #ended: number[] = [];
   readonly #retries = new Set<Cancel>();
+  readonly #trouble: Trouble;
   #stopped = false;
 
   /** The listener `ended` is called with the slots whose salvages have ended, or are due to be retried. */
@@ -354,7 +356,9 @@ class Salvages {
     private readonly clock: Clock,
     private readonly log: Log,
     private readonly ended: (slots: readonly number[]) => void,
-  ) {}
+  ) {
+    this.#trouble = new Trouble({ clock, log }, "salvage");
+  }
 
   report(slot: number): SalvageReport | undefined {
     return this.#reports.get(slot);
@@ -395,7 +399,7 @@ class Salvages {
       this.#report(slot, report);
       this.#end(slot);
     } catch (error) {
-      this.log("error", "a replica could not be salvaged", { slot, error: messageOf(error) });
+      this.#trouble.report(`slot ${slot}: ${messageOf(error)}`);
       if (this.engine.failure === undefined && !this.#stopped) this.#retryLater(slot);
     }
   }

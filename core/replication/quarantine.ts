@@ -7,6 +7,7 @@ import type { Engine, SlotView } from "../storage/engine.ts";
 import { type History, historyOf, TERMS_MAX } from "../storage/log/terms.ts";
 import { beforeTermsLsn, hasWrites, mayHaveCommitted, sharedLsn } from "./history.ts";
 import type { SlotClocks } from "./slot_clocks.ts";
+import { Trouble } from "../platform/troubles.ts";
 
 /**
  * The fields of a slot's ring entry that record where writes may have been lost: its last forced owner, and its unclean
@@ -70,15 +71,16 @@ function contradicts({ committedEpoch, committedLsn }: SlotView, own: History, o
 /** Quarantines replicas one at a time, because together they could fill the disk. */
 export class Quarantine {
   readonly #waiting = new Set<number>();
-  /** The slots whose last attempt has failed. Only the first failure is a warning. */
-  readonly #failed = new Set<number>();
+  readonly #trouble: Trouble;
   #last = Promise.resolve();
 
   constructor(
     private readonly engine: Engine,
     private readonly clocks: SlotClocks,
     private readonly log: Log,
-  ) {}
+  ) {
+    this.#trouble = new Trouble(engine.options, "quarantine");
+  }
 
   /**
    * Starts to save the slot's replica in `aside/`, unless an up-to-date copy is there already. Returns true while the
@@ -99,12 +101,9 @@ export class Quarantine {
       await engine.rescue.quarantine(slot, (slotMs, of) => clocks.toWallMs(of, slotMs), sharedLsn);
       const why = "it may have acknowledged writes that the owner of the slot lacks";
       log("error", "a replica was quarantined in aside/", { slot, lastEpoch, lastLsn, keys, why });
-      this.#failed.delete(slot);
+      this.#trouble.resolve();
     } catch (error) {
-      const message =
-        "a replica cannot be quarantined in aside/ yet, so it stays as it is and does not catch up";
-      log(this.#failed.has(slot) ? "debug" : "warn", message, { slot, error: messageOf(error) });
-      this.#failed.add(slot);
+      this.#trouble.report(`slot ${slot}: ${messageOf(error)}`);
     }
     this.#waiting.delete(slot);
   }

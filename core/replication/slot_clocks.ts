@@ -5,6 +5,7 @@ import type { World } from "../platform/ports.ts";
 import { readWhole, replaceFileNow } from "../platform/replace_file.ts";
 import { SKEW_MS } from "../platform/timing.ts";
 import { WallClock } from "./wall_clock.ts";
+import { Trouble } from "../platform/troubles.ts";
 import type { Heartbeat } from "../../proto/gen/kv/v1/cluster.ts";
 
 /**
@@ -70,9 +71,11 @@ export class SlotClocks {
   #saveAtMs: number | undefined;
   /** When this process began to keep the clocks, in monotonic time. */
   readonly #startedMs: number;
+  readonly #unsaved: Trouble;
 
   constructor(private readonly parts: SlotClocksParts) {
     this.#startedMs = parts.clock.monotonicMs();
+    this.#unsaved = new Trouble(parts, "clock-offsets");
     this.#offsetMs = loadOffsets(parts);
     this.#caughtUpAtMs = new Float64Array(parts.msn);
     this.#wall = new WallClock(parts.clock, (byMs) => {
@@ -147,18 +150,17 @@ export class SlotClocks {
    * clock.
    */
   save(): void {
-    const { clock, disk, directory, log } = this.parts;
+    const { clock, disk, directory } = this.parts;
     this.#wall.read();
     if (this.#saveAtMs === undefined || clock.monotonicMs() < this.#saveAtMs) return;
     const text = JSON.stringify({ offsetsMs: [...this.#offsetMs] });
     try {
       replaceFileNow(disk, directory, OFFSETS_FILE, new TextEncoder().encode(`${text}\n`));
       this.#saveAtMs = undefined;
+      this.#unsaved.resolve();
     } catch (error) {
       this.#saveAtMs = clock.monotonicMs() + SAVE_RETRY_MS;
-      log("warn", "cannot save the clock offsets; TTLs may be off after a restart", {
-        error: messageOf(error),
-      });
+      this.#unsaved.report(error);
     }
   }
 

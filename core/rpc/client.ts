@@ -9,6 +9,7 @@ import { asBuffer, asBytes, encodeMessage, kv, OPEN_TIMEOUT_MS } from "./message
 import { type Calls, MixedCalls, probeTls } from "./mixed_calls.ts";
 import type { CallerOptions } from "./options.ts";
 import type { Wire } from "./wire.ts";
+import { CertificateDates } from "./certificate_dates.ts";
 
 /**
  * The methods whose calls servers forward, in any number. They get a connection of their own, so that a queue of them
@@ -53,9 +54,11 @@ class RpcClient {
    * is listed under the address with a suffix.
    */
   readonly #channels = new Map<string, Channel>();
+  readonly #dates: CertificateDates;
   #closed = false;
 
   constructor(private readonly options: CallerOptions) {
+    this.#dates = new CertificateDates(options.clock);
     // Calls in flight finish with the previous certificate.
     options.certificates?.onChange(() => {
       for (const channel of this.#channels.values()) channel.closeWhenIdle();
@@ -66,9 +69,9 @@ class RpcClient {
   async call<Q, A>(to: Address, method: Method<Q, A>, request: Q, timeoutMs: number): Promise<A> {
     const channel = this.#channelTo(to, method.path);
     const bytes = asBuffer(encodeMessage(method.encodeRequest, request));
-    const reply = await channel.call(method.path, bytes, timeoutMs).catch((error) => {
+    const reply = await channel.call(method.path, bytes, timeoutMs).catch(async (error) => {
       this.#dropIfStuck(channel);
-      throw error;
+      throw await this.#dates.explain(error, to);
     });
     try {
       return method.decodeReply(asBytes(reply));

@@ -180,6 +180,11 @@ export function otherProtocol(
   return absent(address, `that is a Redis port; try ${[...ports].join(" or ")}`, "port");
 }
 
+/** Returns the error for a server whose certificate has this problem, such as "has expired on ...". */
+export function refusedCertificate(address: Address, problem: string): UnreachableError {
+  return absent(address, `its certificate ${problem}`, "tls");
+}
+
 function absent(address: Address, absence: string, mismatch: Mismatch | undefined): UnreachableError {
   const options = { absence, isTlsMismatch: mismatch === "tls", isWrongPort: mismatch === "port" };
   return new UnreachableError(`${address} does not answer (${absence})`, options);
@@ -212,6 +217,8 @@ const NEVER_CONNECTED = "No connection established";
 const NOTHING_LISTENS = /Last error:.*\b(connect E[A-Z]+|ENOTFOUND|EAI_AGAIN)\b/;
 /** The error of a handshake that the server has answered in another protocol. */
 export const LACKS_TLS = /wrong version number/;
+/** What is said of any other certificate that is refused. `certificate_dates.ts` looks whether its dates are to blame. */
+export const NOT_SIGNED = "its certificate is not signed by the CA in ca.crt";
 const TRY_DEFAULT = `try ${PORTS.node.number}`;
 const HTTP_PORT = `that is an HTTP port, such as the console's; ${TRY_DEFAULT}`;
 const USES_TLS = "it closes the connection because it uses TLS: set KV_TLS to your certificate directory";
@@ -222,7 +229,7 @@ const ABSENCES: readonly (readonly [pattern: RegExp, words: string, kind?: Misma
   [/ENOTFOUND|EAI_AGAIN|Name resolution failed|failed to lookup address/, "unknown host"],
   [LACKS_TLS, "the server does not use TLS: leave out --tls and KV_TLS", "tls"],
   [/altnames/, "its certificate is not a server certificate", "tls"],
-  [/certificate/i, "its certificate is not signed by the CA in ca.crt", "tls"],
+  [/certificate/i, NOT_SIGNED, "tls"],
   [/no.?application.?protocol/i, HTTP_PORT, "port"],
   [
     /Last error: Failed to connect/,

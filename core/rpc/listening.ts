@@ -5,6 +5,7 @@ import { descriptors, hasSpareDescriptors, type PortKind, RAISE_THE_LIMIT } from
 import { quietly } from "../platform/errors.ts";
 import type { Cancel, Log } from "../platform/ports.ts";
 import { systemClock } from "../platform/system.ts";
+import { Trouble } from "../platform/troubles.ts";
 
 /**
  * The number of connections that the kernel queues for a listener. A pool opens all of its own at once, and one that
@@ -80,6 +81,10 @@ class Watch {
   readonly servers = new Set<Server>();
   readonly stop = systemClock.every(WATCH_PERIOD_MS, () => this.#look());
   #isShort = false;
+  readonly #shortage = new Trouble(
+    { clock: systemClock, log: (...line) => this.log(...line) },
+    "descriptors",
+  );
   #loggedMs = -Infinity;
 
   /**
@@ -95,13 +100,8 @@ class Watch {
     this.#logLosses();
     const wasShort = this.#isShort;
     this.#isShort = !hasSpareDescriptors(FEW_DESCRIPTORS);
-    if (this.#isShort) {
-      const effect = "new connections wait, and so may writes and scripts";
-      if (!wasShort) {
-        this.log("error", `the process is out of file descriptors: ${effect}. ${RAISE_THE_LIMIT}`, {});
-      }
-      return;
-    }
+    if (this.#isShort) return this.#shortage.report("new connections wait, and so may writes and scripts");
+    this.#shortage.clear();
     if (wasShort) this.log("info", "the process has file descriptors again", {});
     for (const server of this.servers) {
       const address = server.address();

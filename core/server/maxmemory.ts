@@ -4,11 +4,12 @@ import { isOlder, overridesCluster } from "./directives.ts";
 import { recordIfPossible, ringOf } from "./parts.ts";
 import type { DataNode } from "../node/data_node.ts";
 import { bytesFromText } from "../platform/bytes.ts";
-import { KvError, messageOf } from "../platform/errors.ts";
+import { KvError } from "../platform/errors.ts";
 import type { World } from "../platform/ports.ts";
 import { readWhole, replaceFile } from "../platform/replace_file.ts";
 import { NO_MAXMEMORY, withMaxmemory } from "../ring/maxmemory.ts";
 import { ownerAddress, type Ring } from "../ring/ring.ts";
+import { Trouble } from "../platform/troubles.ts";
 import type { SetMaxmemoryRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type { Maxmemory } from "../../proto/gen/kv/v1/ring.ts";
 
@@ -50,6 +51,7 @@ export class MaxmemoryDirectives {
    */
   async start(): Promise<() => Promise<void>> {
     const { isAlone, log } = this.parts;
+    const failure = new Trouble(this.parts, "maxmemory-directives");
     const ring = this.#ring;
     const change = sparingRaise(isAlone ? this.#all(ring) : this.#edited(ring), ring.maxmemory);
     if (withMaxmemory(ring, change) === ring) {
@@ -61,12 +63,11 @@ export class MaxmemoryDirectives {
         "info",
         "the maxmemory directives take effect when this machine becomes the primary; CONFIG SET acts at once",
       );
-      this.#applyAsPrimary(change, ring.maxmemory).catch((error) =>
-        log("error", "the maxmemory directives were not applied", { error: messageOf(error) })
-      );
+      this.#applyAsPrimary(change, ring.maxmemory).catch((error) => failure.report(error));
     }
     return () => {
       this.#isStopped = true;
+      failure.clear();
       return Promise.resolve();
     };
   }

@@ -12,6 +12,7 @@ import { messageOf } from "../platform/errors.ts";
 import type { Cancel } from "../platform/ports.ts";
 import { revocationOf } from "../ring/login_history.ts";
 import type { Ring } from "../ring/ring.ts";
+import { Trouble } from "../platform/troubles.ts";
 import type { ConfiguredPassword } from "../../proto/gen/kv/v1/admin.ts";
 import type { Password } from "../../proto/gen/kv/v1/ring.ts";
 
@@ -49,14 +50,15 @@ export class NextPassword {
   /** The hash of the last password that needed no further announcement. */
   #settled: string | undefined;
   #isSending = false;
-  /** The problem that was logged last, so that it is not repeated. */
-  #problem: string | undefined;
+  readonly #trouble: Trouble;
 
   constructor(
     private readonly parts: ServerParts,
     private readonly file: PasswordFile,
     private readonly present: ConfiguredPassword,
-  ) {}
+  ) {
+    this.#trouble = new Trouble(parts, "next-password");
+  }
 
   start(): Cancel {
     return this.parts.clock.every(POLL_MS, () => {
@@ -73,7 +75,7 @@ export class NextPassword {
     if (ring?.passwords === undefined) return;
     const text = file.read();
     const next = passwordOf(binaryFromText(text));
-    if (next.hash === this.#settled) return;
+    if (next.hash === this.#settled) return this.#trouble.resolve();
     const configured = announcementOf(ring, this.present, next);
     if (configured === "revoked") {
       return this.#warn("a command has revoked it. Choose another, or give it back with ACL SETUSER");
@@ -86,14 +88,10 @@ export class NextPassword {
       parts.log("info", "the password of the next start is valid", { file: file.path });
     }
     this.#settled = next.hash;
-    this.#problem = undefined;
+    this.#trouble.resolve();
   }
 
   #warn(problem: string): void {
-    if (problem === this.#problem) return;
-    this.#problem = problem;
-    this.parts.log("warn", `the password of the next start was not added: ${problem}`, {
-      file: this.file.path,
-    });
+    this.#trouble.report(`${this.file.path}: ${problem}`);
   }
 }

@@ -8,6 +8,7 @@ import type { PsyncPorts } from "../remote/replicaof/ports.ts";
 import { followedBy } from "../ring/following.ts";
 import { ownerAddress } from "../ring/ring.ts";
 import { isOutage, Replayer } from "../router/replay.ts";
+import { Trouble } from "../platform/troubles.ts";
 import type { Following } from "../../proto/gen/kv/v1/ring.ts";
 
 const POLL_MS = 500;
@@ -52,24 +53,31 @@ export class PsyncReplica {
    * this process.
    */
   async start(): Promise<() => Promise<void>> {
-    const { node, clock, log } = this.parts;
-    while (!await this.#applyDirective()) await clock.sleep(POLL_MS);
+    const { node, clock } = this.parts;
+    const waiting = new Trouble(this.parts, "start");
+    try {
+      while (!await this.#applyDirective(waiting)) await clock.sleep(POLL_MS);
+    } finally {
+      waiting.clear();
+    }
+    const failure = new Trouble(this.parts, "following");
     const stopPolls = clock.every(POLL_MS, () => {
       const { ring } = node;
       const following = ring?.following;
       if (following?.runner !== "server" || ownerAddress(ring!, 0) !== node.address) {
+        failure.clear();
         return this.#running?.abort();
       }
       if (this.#running !== undefined || following.writer === this.#stopped) return;
+      failure.clear();
       const { signal } = this.#running = new AbortController();
       this.#follow(following, signal)
-        .catch((error) =>
-          log("error", "following has stopped, and writes are still refused", { error: messageOf(error) })
-        )
+        .catch((error) => failure.report(error))
         .finally(() => this.#running = undefined);
     });
     return () => {
       stopPolls();
+      failure.clear();
       this.#running?.abort();
       return Promise.resolve();
     };
@@ -79,7 +87,7 @@ export class PsyncReplica {
    * Makes the cluster follow the directive's source. Resolves with false if the caller must try again. The directive
    * never deletes data: one that was forgotten after the switch is ignored, and any other stops the start.
    */
-  async #applyDirective(): Promise<boolean> {
+  async #applyDirective(waiting: Trouble): Promise<boolean> {
     const { node, tell } = this.parts;
     const source = this.upstream.declared;
     const following = node.ring?.following;
@@ -111,8 +119,9 @@ export class PsyncReplica {
       );
       return true;
     } catch (error) {
-      if (isOutage(error) || replayer.isReplaced) return false;
-      throw error;
+      if (!isOutage(error) && !replayer.isReplaced) throw error;
+      waiting.report(`replicaof cannot be applied yet: ${messageOf(error)}`);
+      return false;
     }
   }
 

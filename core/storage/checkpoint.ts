@@ -18,6 +18,7 @@ import { bufferOf, type EncodedRecord } from "./log/record.ts";
 import { listSegments } from "./log/scan.ts";
 import type { Damage } from "./log/slot_log.ts";
 import { twins } from "./twins.ts";
+import { Trouble } from "../platform/troubles.ts";
 
 export const MANIFEST_NAME = "checkpoint";
 const CARRY_RECORDS = 1024;
@@ -53,6 +54,8 @@ interface CheckpointParts extends Pick<World, "clock" | "disk" | "log"> {
   readonly groups: GroupCommit;
   /** Whether writes are refused for lack of disk space. */
   readonly isShort: () => boolean;
+  /** Throws a KvError if the directory must not be written. */
+  readonly admit: () => void;
   /** Called after each checkpoint. */
   readonly done: () => void;
 }
@@ -98,6 +101,7 @@ export class Checkpoints {
   #lastMs = 0;
   #notBeforeMs = 0;
   #retry: Cancel | undefined;
+  readonly #trouble: Trouble;
   #isStopped = false;
   /**
    * The directory to which old segments are moved for inspection instead of being removed. It is set only if the log
@@ -105,16 +109,26 @@ export class Checkpoints {
    */
   evidenceDirectory: string | undefined;
 
-  constructor(readonly parts: CheckpointParts) {}
+  constructor(readonly parts: CheckpointParts) {
+    this.#trouble = new Trouble(parts, "checkpoints");
+  }
 
   /** Takes a checkpoint of a state that is no older than this call. */
   make(): Promise<void> {
     this.#next ??= this.#serialized(async () => {
       this.#next = undefined;
+      this.parts.admit();
       await this.#make();
+      this.#retry?.();
+      this.#trouble.resolve();
       this.parts.done();
     });
     return this.#next;
+  }
+
+  /** Starts a checkpoint although none is due, unless one is in progress or has just failed. */
+  soon(): void {
+    if (!this.#isStopped && !this.isBusy && this.parts.clock.recentMs() >= this.#notBeforeMs) this.#begin();
   }
 
   /** Starts a checkpoint if one is due, or else syncs a data file ahead of it. Does nothing after {@link stop}. */
@@ -165,17 +179,18 @@ export class Checkpoints {
   stop(): void {
     this.#isStopped = true;
     this.#retry?.();
+    this.#trouble.clear();
   }
 
   /** Starts a checkpoint, and retries later if the disk refuses it. */
   #begin(): void {
-    const { clock, log } = this.parts;
+    const { clock } = this.parts;
     this.make().catch((error) => {
-      log("warn", "the checkpoint failed; retrying", { error });
+      if (!this.#isStopped) this.#trouble.report(error.cause ?? error);
       this.#notBeforeMs = clock.monotonicMs() + RETRY_AFTER_MS;
       this.#retry?.();
       if (!this.#isStopped && isRefusal(error.cause)) {
-        this.#retry = clock.after(RETRY_AFTER_MS, () => this.maybe());
+        this.#retry = clock.after(RETRY_AFTER_MS, () => this.#begin());
       } else for (const { reject } of this.#replaced.values()) reject(error);
     });
   }

@@ -46,6 +46,7 @@ export type { SlotView } from "./entries/slot_state.ts";
 import { MemoryBudget } from "./memory_budget.ts";
 import { Victims } from "./victims.ts";
 import { WriteThrottle } from "./write_throttle.ts";
+import { FileWatch } from "./file_watch.ts";
 
 /**
  * A node's storage: the logs of its slots, and the state that their committed records produce.
@@ -90,6 +91,7 @@ export class Engine {
   readonly #compaction: Compaction;
   readonly #scrub: Scrub;
   readonly #reserve: DiskReserve;
+  readonly #fileWatch: FileWatch;
   readonly #throttle: WriteThrottle;
   readonly #replacing: ReplacingParts;
   /** The number of snapshots started so far, which gives each its ID. */
@@ -139,12 +141,20 @@ export class Engine {
       failed: (error) => this.#onFailed(error),
     });
     const shared = { ...limits, clock, disk, log, directory, slots, files, entries, budget };
+    const { incarnation } = identity;
+    this.#fileWatch = new FileWatch({
+      ...shared,
+      incarnation,
+      writer,
+      checkpoint: () => this.#checkpoints.soon(),
+    });
     this.#checkpoints = new Checkpoints({
       ...shared,
-      incarnation: identity.incarnation,
+      incarnation,
       writer,
       groups: this.#groups,
       isShort: () => this.#reserve.isShort,
+      admit: () => this.#fileWatch.admitCheckpoint(),
       done: () => this.#considerCompaction(),
     });
     const checkpoint = () => this.#checkpoints.make();
@@ -162,7 +172,10 @@ export class Engine {
       disk,
       entries,
       failed,
-      admit: (bytes) => this.#reserve.admit(bytes, "put"),
+      admit: (bytes) => {
+        this.#fileWatch.admit();
+        this.#reserve.admit(bytes, "put");
+      },
       memory: this.memory,
       owe: (bytes) => this.#reserve.owe(bytes),
       replace: (slot, why, change) => this.#replace(slot, why, change),
@@ -239,13 +252,19 @@ export class Engine {
     return this.#reserve.isShort;
   }
 
-  /** Checks the disk space now. Returns why writes are refused, or "" if they are not. */
+  /** Checks the disk now. Returns why writes are refused, or "" if they are not. */
   get shortage(): string {
-    return this.#reserve.shortage;
+    return this.#fileWatch.loss ?? this.#reserve.shortage;
   }
 
+  /** Whether the data directory has lost files, so that all records are refused. */
+  get hasLostFiles(): boolean {
+    return this.#fileWatch.loss !== undefined;
+  }
+
+  /** How full the disk is. One that has lost files counts as full, so that the node steps aside. */
   get space(): DiskSpace {
-    return this.#reserve.space;
+    return this.hasLostFiles ? NO_SPACE : this.#reserve.space;
   }
 
   get freeBytes(): number {
@@ -297,6 +316,7 @@ export class Engine {
     if (record.key.length > KEY_BYTES_MAX) {
       throw new RangeError(`a key of ${record.key.length} bytes exceeds ${KEY_BYTES_MAX}`);
     }
+    this.#fileWatch.admit();
     const bytes = encoded(record);
     this.#reserve.admit(
       bytes.byteLength,
@@ -570,9 +590,8 @@ export class Engine {
     this.#checkpoints.stop();
     await this.#compaction.stop();
     await whenLogsAreFinal?.();
-    const warn = (error: unknown) =>
-      this.options.log("warn", "the final checkpoint failed; the log still holds all writes", { error });
-    if (this.#failure === undefined) await this.#checkpoints.make().catch(warn);
+    if (this.#failure === undefined) await this.#checkpoints.make().catch((error) => this.#logUnsaved(error));
+    this.#fileWatch.stop();
     await this.#checkpoints.released;
     // A sync of commit marks may have begun meanwhile.
     await this.#groups.flush();
@@ -582,11 +601,21 @@ export class Engine {
     this.release();
   }
 
+  #logUnsaved(error: unknown): void {
+    const { log } = this.options;
+    if (this.#fileWatch.isComplete) {
+      log("warn", "the final checkpoint failed; the log still holds all writes", { error });
+    } else {log("error", "the final checkpoint failed, and files are gone: this replica has lost writes", {
+        error,
+      });}
+  }
+
   async #start(isNew: boolean): Promise<void> {
     const { disk, directory } = this.options;
     if (this.recovered.logDamaged) this.#checkpoints.evidenceDirectory = `${directory}/damaged`;
     await this.#checkpoints.make();
     if (isNew) writeIdentity(disk, directory, this.identity);
+    this.#fileWatch.start();
     this.#scrub.start();
     const { shortage } = this;
     if (shortage !== "") this.options.log("warn", `writes are refused, because ${shortage}; ${MORE_ROOM}`);
@@ -664,6 +693,8 @@ function parentOf(path: string): string {
   const slash = path.lastIndexOf("/");
   return slash < 0 ? "." : slash === 0 ? "/" : path.slice(0, slash);
 }
+
+const NO_SPACE: DiskSpace = { spareBytes: -1, isFull: true, hasRoom: false };
 
 const MORE_ROOM =
   "free some space, enlarge the volume, or lower reserveBytes, checkpointBytes and segmentBytes";

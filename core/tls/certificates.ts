@@ -11,6 +11,8 @@ import { Listeners } from "../platform/listeners.ts";
 import type { Cancel, Claims, World } from "../platform/ports.ts";
 import { isMissingFile } from "../platform/file_input.ts";
 import type { TlsTransition, TlsUse } from "./transition.ts";
+import { Trouble } from "../platform/troubles.ts";
+import { ExpiryWatch } from "./expiry.ts";
 
 /** Every server has this DNS name in its certificate, whatever its address is. */
 export const SERVER_NAME = "node.kv";
@@ -94,9 +96,6 @@ interface VerifiedFiles extends Files {
 
 /** How often a process looks for new files. */
 export const RELOAD_PERIOD_MS = 5000;
-const WARN_PERIOD_MS = 86_400_000;
-/** Warnings begin when this share of a certificate's life is left. Renewal tools act well before that. */
-const WARN_SHARE = 0.1;
 /** A server starts with a certificate that becomes valid within this time: the CA's clock may be ahead. */
 const CLOCK_SKEW_MS = 60_000;
 
@@ -108,9 +107,9 @@ export class Certificates {
   #current: VerifiedFiles;
   #isServer = false;
   #isSubjectPinned = false;
-  /** Why the files on disk are not in use. Each reason is logged once. */
-  #rejection: string | undefined;
-  #warnedMs = -Infinity;
+  /** Why the files on disk are not in use. */
+  readonly #rejection: Trouble;
+  readonly #expiry: ExpiryWatch;
   readonly #changed = new Listeners<[]>();
   readonly #stop: Cancel;
 
@@ -124,8 +123,10 @@ export class Certificates {
     private readonly world: Pick<World, "clock" | "log">,
     readonly transition?: TlsTransition,
   ) {
+    this.#rejection = new Trouble(world, "certificate-files");
+    this.#expiry = new ExpiryWatch(world);
     this.#current = this.#verify(this.#read());
-    this.#warnOfExpiry();
+    this.#checkExpiry();
     this.#stop = world.clock.every(RELOAD_PERIOD_MS, () => this.reload());
   }
 
@@ -199,22 +200,21 @@ export class Certificates {
 
   close(): void {
     this.#stop();
+    this.#rejection.clear();
+    this.#expiry.stop();
   }
 
-  /** Switches to the files on disk if they have changed and can work. Otherwise it logs why not. */
+  /** Switches to the files on disk if they have changed and can work. Otherwise it reports why not. */
   reload(): void {
-    this.#warnOfExpiry();
     try {
       const found = this.#read();
       const { ca, cert, key } = this.pems;
       if (found.pems.ca !== ca || found.pems.cert !== cert || found.pems.key !== key) this.#replace(found);
-      this.#rejection = undefined;
+      this.#rejection.resolve();
     } catch (error) {
-      const reason = messageOf(error);
-      if (reason === this.#rejection) return;
-      this.#rejection = reason;
-      this.world.log("warn", "new certificates are not used; the previous ones stay in use", { reason });
+      this.#rejection.report(error);
     }
+    this.#checkExpiry();
   }
 
   #replace(found: Files): void {
@@ -231,17 +231,9 @@ export class Certificates {
     this.#changed.emit();
   }
 
-  #warnOfExpiry(): void {
-    const nowMs = this.world.clock.wallMs();
+  #checkExpiry(): void {
     const { limiting } = this.#current;
-    const { notBeforeMs, notAfterMs } = limiting;
-    if (notAfterMs - nowMs > WARN_SHARE * (notAfterMs - notBeforeMs)) return;
-    if (nowMs - this.#warnedMs < WARN_PERIOD_MS) return;
-    this.#warnedMs = nowMs;
-    this.world.log("warn", "a certificate expires soon, and new connections will fail then: replace it", {
-      file: this.#pathOf(limiting, this.#current),
-      ends: dateOf(notAfterMs),
-    });
+    this.#expiry.check(limiting, this.#pathOf(limiting, this.#current));
   }
 
   #read(): Files {

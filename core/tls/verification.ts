@@ -13,7 +13,7 @@
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import type { DetailedPeerCertificate, PeerCertificate, TLSSocket } from "node:tls";
-import { messageOf } from "../platform/errors.ts";
+import { messageOf, quietly } from "../platform/errors.ts";
 import { LruCache } from "../platform/lru_cache.ts";
 import { systemClock } from "../platform/system.ts";
 import { CHAIN_LENGTH_MAX, chainOf, firstToExpire, unsupportedIn } from "./chain.ts";
@@ -58,6 +58,17 @@ export function verifiedServer(ca: string, checkName: NameCheck): Verification {
   };
 }
 
+/** What is wrong with the dates of the certificates that the peer has sent, such as "has expired on ...", if anything. */
+export function wrongDateAt(socket: TLSSocket): string | undefined {
+  const sent = quietly(() => encodingsOf(socket.getPeerCertificate(true))) ?? [];
+  return sent.flatMap(parsedIfPossible).flatMap((each) => wrongDateOf(each, systemClock.wallMs()) ?? [])[0];
+}
+
+function wrongDateOf({ notBeforeMs, notAfterMs }: Certificate, nowMs: number): string | undefined {
+  if (nowMs > notAfterMs) return `has expired on ${new Date(notAfterMs).toISOString()}`;
+  return nowMs < notBeforeMs ? `is not valid before ${new Date(notBeforeMs).toISOString()}` : undefined;
+}
+
 /** Why the certificate that a client has sent does not count, such as "has expired"; undefined if it counts. */
 export function problemOfClient(socket: TLSSocket, ca: string): string | undefined {
   const problem = problemOf(() => socket.getPeerCertificate(true), ca, "clientAuth");
@@ -90,8 +101,8 @@ function verifiedChain(
   const leaf = parseCertificate(sent[0] ?? Buffer.alloc(0));
   const intermediates = sent.slice(1).flatMap(parsedIfPossible);
   const isCurrent = ({ notBeforeMs, notAfterMs }: Certificate) => notBeforeMs <= nowMs && nowMs <= notAfterMs;
-  if (nowMs > leaf.notAfterMs) return `has expired on ${new Date(leaf.notAfterMs).toISOString()}`;
-  if (nowMs < leaf.notBeforeMs) return `is not valid before ${new Date(leaf.notBeforeMs).toISOString()}`;
+  const wrongDate = wrongDateOf(leaf, nowMs);
+  if (wrongDate !== undefined) return wrongDate;
   const chain = chainOf(leaf, intermediates.filter(isCurrent), trusted.filter(isCurrent));
   if (chain === undefined) return "has an issuer that is not trusted, or not valid at this time";
   if (!leaf.isVersion3) {

@@ -2,6 +2,19 @@
 groups:
   - name: kv
     rules:
+      # All other rules need a server that answers.
+      - alert: KvAllServersDown
+        expr: max(up{job="kv"}) == 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "No server can be scraped: all are down, or Prometheus cannot reach or trust them"
+      - alert: KvNoTargets
+        expr: absent(up{job="kv"})
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "Prometheus knows no server: all are gone from its service discovery, or the job has another name"
       - alert: KvKeysUnavailable
         expr: max(kv_cluster_slots{state="unserved"}) > 0
         for: 30s
@@ -27,6 +40,18 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "The cluster has a problem of the kind {{ $labels.kind }}, and may not survive a failure. See kv status"
+      - alert: KvWritesAtRisk
+        expr: kv_troubles{trouble=~"files-gone|log-gone|checkpoints"} == 1
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} cannot store its data ({{ $labels.trouble }}). See kv status before you restart it"
+      - alert: KvTrouble
+        expr: kv_troubles{trouble!~"files-gone|log-gone|checkpoints|certificate-expired"} == 1
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has a lasting fault ({{ $labels.trouble }}). kv status and its log say why"
       - alert: KvVoterMissing
         expr: min(kv_cluster_voters{state="missing"}) > 0
         for: 5m
@@ -129,6 +154,14 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "The certificate or CA of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+      # Prometheus refuses an expired certificate too, so the last date that it has read counts.
+      - alert: KvCertificateExpired
+        expr: |
+          last_over_time(kv_certificate_expires_seconds[1h]) < time()
+          or ignoring (trouble) kv_troubles{trouble="certificate-expired"} == 1
+        labels: { severity: page }
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} has expired, so new connections fail. Renew all servers at once"
       - alert: KvArchiveBehind
         expr: min(kv_archive_age_seconds) > 60
         for: 2m

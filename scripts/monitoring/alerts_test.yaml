@@ -254,3 +254,58 @@ tests:
           - exp_labels: { severity: page }
             exp_annotations:
               summary: "An export has sealed the cluster against writes, and has not finished. kv admin unseal calls it off"
+  - name: the servers die one after the other
+    interval: 1m
+    input_series:
+      - { series: 'up{job="kv",instance="a"}', values: "1x2 0x20" }
+      - { series: 'up{job="kv",instance="b"}', values: "1x10 0x12" }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: KvAllServersDown, exp_alerts: [] }
+      - { eval_time: 13m, alertname: KvNoTargets, exp_alerts: [] }
+      - eval_time: 13m
+        alertname: KvAllServersDown
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations:
+              summary: "No server can be scraped: all are down, or Prometheus cannot reach or trust them"
+  - name: the servers vanish from the service discovery
+    interval: 1m
+    input_series:
+      - { series: 'up{job="kv",instance="a"}', values: "1x5 stale" }
+      - { series: 'up{job="other",instance="b"}', values: "1x20" }
+    alert_rule_test:
+      - { eval_time: 5m, alertname: KvNoTargets, exp_alerts: [] }
+      - eval_time: 9m
+        alertname: KvNoTargets
+        exp_alerts:
+          - exp_labels: { severity: page, job: kv }
+            exp_annotations:
+              summary: "Prometheus knows no server: all are gone from its service discovery, or the job has another name"
+  - name: faults that last
+    interval: 1m
+    input_series:
+      - { series: 'kv_troubles{instance="a",trouble="files-gone"}', values: "1x20" }
+      - { series: 'kv_troubles{instance="a",trouble="checkpoints"}', values: "0x20" }
+      - { series: 'kv_troubles{instance="b",trouble="zookeeper"}', values: "1x20" }
+      # It expires in the fifth minute, and is renewed in the thirteenth.
+      - { series: 'kv_certificate_expires_seconds{instance="c"}', values: "270x4 stale _x7 9e9x7" }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: KvWritesAtRisk
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a, trouble: files-gone }
+            exp_annotations:
+              summary: "a cannot store its data (files-gone). See kv status before you restart it"
+      - eval_time: 6m
+        alertname: KvTrouble
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: b, trouble: zookeeper }
+            exp_annotations: { summary: "b has a lasting fault (zookeeper). kv status and its log say why" }
+      - { eval_time: 4m, alertname: KvCertificateExpired, exp_alerts: [] }
+      - eval_time: 12m
+        alertname: KvCertificateExpired
+        exp_alerts:
+          - exp_labels: { severity: page, instance: c }
+            exp_annotations:
+              summary: "A certificate of c has expired, so new connections fail. Renew all servers at once"
+      - { eval_time: 15m, alertname: KvCertificateExpired, exp_alerts: [] }

@@ -32,7 +32,7 @@ import { Delegations } from "./invariants/delegations.ts";
 import { Levels } from "./invariants/levels.ts";
 import type { LiveNode } from "./invariants/owners.ts";
 import { RingTruth } from "./invariants/ring.ts";
-import { Machine, MachineDisk, type Program, type Surroundings } from "./machine.ts";
+import { idleWorld, Machine, MachineDisk, type Program, type Surroundings } from "./machine.ts";
 import { copiesWaitMs, type Plan } from "./plan.ts";
 import { Programs } from "./programs.ts";
 import { Readers } from "./readers.ts";
@@ -81,6 +81,8 @@ export class Cluster {
   readonly frontEnds: Machine<SimFrontEnd>[] = [];
   /** Those in the processes of nodes. */
   readonly #nodeFrontEnds = new Map<Machine<Program>, { readonly address: Address; program?: SimFrontEnd }>();
+  /** The addresses of all front ends. */
+  readonly redisPorts: Address[] = [];
   readonly readers: Readers;
   readonly transactions: TransactionLoad | undefined;
   readonly collections: CollectionLoad | undefined;
@@ -183,6 +185,7 @@ export class Cluster {
       this.#nodeFrontEnds.set(node, { address });
       addresses.push(address);
     }
+    this.redisPorts.push(...addresses);
     return {
       plan: this.plan,
       frontEnds: addresses,
@@ -490,6 +493,11 @@ export class Cluster {
     const make = (world: World) =>
       new SimFrontEnd(world, address, this.workload.masters, { order: this.plan.transactions?.order });
     return new Machine(this.#surroundings(), name, this.random.fork(name), undefined, make);
+  }
+
+  /** Starts a process that no fault hits, and returns its ports. */
+  outsider(name: string): World {
+    return idleWorld(this.#surroundings(), name, this.random.fork(name));
   }
 
   #surroundings(): Surroundings {

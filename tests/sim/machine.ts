@@ -205,6 +205,18 @@ export class Machine<P extends Program> {
   }
 }
 
+/** Starts a machine without a program, and returns the ports of its process. */
+export function idleWorld(surroundings: Surroundings, name: string, random: SeededRandom): World {
+  const idle = {
+    start: () => Promise.resolve(),
+    stop: () => Promise.resolve(),
+    stopped: new Promise<never>(() => {}),
+  };
+  const machine = new Machine(surroundings, name, random, undefined, () => idle);
+  machine.start();
+  return machine.world!;
+}
+
 /** For machines whose program must not use a disk. */
 const NO_DISK: Disk = new Proxy({} as Disk, {
   get: (_, name) => {

@@ -16,6 +16,7 @@ import { Upgrade, withUpgrade } from "./upgrade.ts";
 import { Prober } from "./verdict/probe.ts";
 import { SeededRandom } from "./world/random.ts";
 import { PowerFailed } from "./world/crashing_disk.ts";
+import { Onlooker } from "./onlooker.ts";
 
 /** The result of one run. */
 export interface RunReport {
@@ -95,6 +96,7 @@ class Run {
   async go(): Promise<void> {
     const { cluster } = this;
     this.#startAll(this.random.fork("starts"));
+    this.#startLooking(this.random.fork("onlooker"));
     const faults = new FaultInjector(cluster, this.random.fork("faults"));
     const upgrade = new Upgrade(cluster, this.random.fork("upgrader"));
     if (cluster.plan.upgrade !== undefined) void upgrade.run(cluster.plan.upgrade);
@@ -113,6 +115,15 @@ class Run {
       }
     }
     await this.#recover();
+  }
+
+  #startLooking(random: SeededRandom): void {
+    const { cluster, cluster: { scheduler } } = this;
+    const servers = () => [...cluster.masters, ...cluster.nodes].flatMap(({ program }) => program ?? []);
+    const onlooker = new Onlooker({ scheduler, servers, violated: (what) => cluster.violated(what) }, random);
+    onlooker.start();
+    const ports = () => cluster.calm ? [] : cluster.redisPorts;
+    if (ports().length > 0) void onlooker.keepAsking(cluster.outsider("onlooker"), ports);
   }
 
   /** An owner that the upgrade has restarted may wait for a lost replica, whose node stays in the ring meanwhile. */

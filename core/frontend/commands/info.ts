@@ -29,6 +29,7 @@ import { roleInfo } from "./replication.ts";
 import { rewriteFields } from "./rewrite.ts";
 import { saveFields } from "./save.ts";
 import { sentinelFields } from "./sentinel.ts";
+import { looking } from "../../platform/assert.ts";
 
 /**
  * The fields of one section of INFO, by name. V8 builds a literal several times faster without a spread, so
@@ -422,7 +423,7 @@ async function info(session: ClientSession, args: Args, sections: Sections): Pro
   const texts: string[] = [];
   for (const [title, fieldsOf] of Object.entries(sections)) {
     if (!isAsked(args, title)) continue;
-    const fields = await fieldsOf(session, usage);
+    const fields = await looking(() => fieldsOf(session, usage));
     let text = `# ${title}\r\n`;
     for (const name in fields) text += `${name}:${fields[name]}\r\n`;
     texts.push(text + (CONSTANT_LINES.get(title) ?? ""));

@@ -15,6 +15,8 @@ import { loginToken, passwordOfEnvironment } from "../../platform/password.ts";
 import { RunQueue } from "../../overload/run_queue.ts";
 import { stderrLog, systemClock, systemRandom } from "../../platform/system.ts";
 import type { TlsTransition } from "../../tls/transition.ts";
+import { troublesMetric } from "../../platform/troubles.ts";
+import { looking } from "../../platform/assert.ts";
 
 export type { Monitored };
 
@@ -171,14 +173,14 @@ export class Monitor {
         help: "The version of kv, as a label.",
         values: [[{ version: VERSION }, 1]],
       },
-      ...this.#console.metrics(),
+      ...looking(() => this.#console.metrics()),
       ...RunQueue.of(systemClock).overload.metrics(systemClock.monotonicMs()),
     ];
     if (this.#certificates !== undefined) {
       const help = "Unix time at which the server's certificate, or a CA in its chain, expires.";
       own.push(gauge("kv_certificate_expires_seconds", help, this.#certificates.expiresAtMs / 1000));
     }
-    const usage = { text: textOf(processMetrics()), labels: {} };
+    const usage = { text: textOf([...processMetrics(), troublesMetric(systemClock)]), labels: {} };
     return textOf(own) + mergeTexts([usage, ...texts], own.map(({ name }) => name));
   }
 }

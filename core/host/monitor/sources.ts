@@ -10,6 +10,7 @@ import { verifiedServer } from "../../tls/verification.ts";
 import { KvError } from "../../platform/errors.ts";
 import { type Metric, textOf } from "../../platform/metrics.ts";
 import type { Access, Address } from "../../platform/ports.ts";
+import { looking } from "../../platform/assert.ts";
 
 /** A server of this process. */
 export interface LocalServer {
@@ -69,7 +70,7 @@ function localSource(server: LocalServer): Source {
     get address() {
       return server.address;
     },
-    isReady: () => Promise.resolve(server.isReady && server.hasRejoined !== false),
+    isReady: () => Promise.resolve(looking(() => server.isReady && server.hasRejoined !== false)),
     admits(token) {
       try {
         server.access.admit({ isMember: false, user: undefined, token }, "/kv.v1.Routing/Status");
@@ -79,7 +80,7 @@ function localSource(server: LocalServer): Source {
         return isStarting ? Promise.reject(error) : Promise.resolve(false);
       }
     },
-    metrics: () => Promise.resolve(textOf(server.metrics())),
+    metrics: () => Promise.resolve(textOf(looking(() => server.metrics()))),
   };
 }
 

@@ -49,6 +49,7 @@ import { onTrial } from "../../rpc/port_trial.ts";
 import { redis } from "../../rpc/server_messages.ts";
 import { KEEPALIVE_MS, type SocketOptions, tcpSockets } from "../../rpc/sockets.ts";
 import type { ServerTransport } from "../../rpc/transport.ts";
+import { looking } from "../../platform/assert.ts";
 import type { Announcement } from "../../../proto/gen/kv/v1/kv.ts";
 
 /** The most ports that the search for a free one tries. */
@@ -319,7 +320,7 @@ export class RedisPort {
           (account) => account !== undefined,
           () => undefined,
         ),
-      metrics: () => Promise.resolve(textOf(this.metrics())),
+      metrics: () => Promise.resolve(textOf(looking(() => this.metrics()))),
     };
   }
 

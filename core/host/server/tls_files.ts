@@ -6,13 +6,15 @@ import { pathOf, type Plan, presentConf, wrongDirective } from "./plan.ts";
 import type { Objection } from "../../frontend/config/store.ts";
 import type { Conf, ParameterName } from "../../frontend/config/parameters.ts";
 import { type Pems, RELOAD_PERIOD_MS, type ServerCertificates } from "../../tls/certificates.ts";
-import { unsupportedIn } from "../../tls/chain.ts";
+import { firstToExpire, unsupportedIn } from "../../tls/chain.ts";
 import { certificatesToPem, readCertificates, readPrivateKey } from "../../tls/pem.ts";
 import type { Certificate } from "../../tls/x509.ts";
 import { messageOf, quietly } from "../../platform/errors.ts";
 import { Listeners } from "../../platform/listeners.ts";
 import type { Cancel, World } from "../../platform/ports.ts";
 import type { TlsPolicy } from "../../rpc/handshakes.ts";
+import { Trouble } from "../../platform/troubles.ts";
+import { ExpiryWatch } from "../../tls/expiry.ts";
 
 const NAMES = [
   "tls-cert-file",
@@ -28,6 +30,8 @@ const CLIENT_CERTIFICATE = { yes: "required", no: "none", optional: "optional" }
 interface Setup {
   readonly pems: Pems;
   readonly policy: TlsPolicy;
+  /** The first of its own certificates to expire, and their file. The certificates of `--tls` report their end themselves. */
+  readonly limiting?: { readonly certificate: Certificate; readonly path: string };
 }
 
 class WrongParameter extends Error implements Objection {
@@ -42,8 +46,9 @@ class WrongParameter extends Error implements Objection {
  */
 export class TlsFiles implements ServerCertificates {
   #current: Setup;
-  /** Why the files on disk are not in use. Each reason is logged once. */
-  #rejection: string | undefined;
+  /** Why the files on disk are not in use. */
+  readonly #rejection: Trouble;
+  readonly #expiry: ExpiryWatch;
   readonly #changed = new Listeners<[]>();
 
   /**
@@ -57,6 +62,8 @@ export class TlsFiles implements ServerCertificates {
     private readonly cluster: ServerCertificates | undefined,
     private readonly world: Pick<World, "clock" | "log">,
   ) {
+    this.#rejection = new Trouble(world, "certificate-files");
+    this.#expiry = new ExpiryWatch(world);
     try {
       this.#current = this.#read();
     } catch (error) {
@@ -79,9 +86,12 @@ export class TlsFiles implements ServerCertificates {
 
   /** Calls `listener` after each reload. The files are polled until the subscription is cancelled. */
   onChange(listener: () => void): Cancel {
+    this.#checkExpiry();
     const cancels = [
       this.#changed.add(listener),
       this.world.clock.every(RELOAD_PERIOD_MS, () => this.#reload()),
+      () => this.#rejection.clear(),
+      () => this.#expiry.stop(),
     ];
     return () => cancels.forEach((cancel) => cancel());
   }
@@ -100,21 +110,24 @@ export class TlsFiles implements ServerCertificates {
   }
 
   #reload(): void {
-    let found: Setup;
     try {
-      found = this.#read();
+      this.#adopt(this.#read());
+      this.#rejection.resolve();
     } catch (error) {
-      const reason = messageOf(error);
-      if (reason !== this.#rejection) {
-        this.world.log("warn", "tls-port does not use the new certificates; the previous ones stay in use", {
-          reason,
-        });
-      }
-      this.#rejection = reason;
-      return;
+      this.#rejection.report(error);
     }
-    this.#rejection = undefined;
-    if (JSON.stringify(found) === JSON.stringify(this.#current)) return;
+    this.#checkExpiry();
+  }
+
+  #checkExpiry(): void {
+    const { limiting } = this.#current;
+    if (limiting === undefined) this.#expiry.stop();
+    else this.#expiry.check(limiting.certificate, limiting.path);
+  }
+
+  #adopt(found: Setup): void {
+    const textOf = ({ pems, policy }: Setup) => JSON.stringify([pems, policy]);
+    if (textOf(found) === textOf(this.#current)) return;
     this.#current = found;
     this.#changed.emit();
     const ends = new Date(new X509Certificate(found.pems.cert).validTo).toISOString();
@@ -126,7 +139,11 @@ export class TlsFiles implements ServerCertificates {
     const conf = { ...presentConf(this.plan), ...changes };
     const namesNone = !conf["tls-cert-file"] && !conf["tls-ca-cert-file"] && !conf["tls-ca-cert-dir"];
     const policy = policyOf(conf);
-    return { policy, pems: namesNone && this.cluster !== undefined ? this.cluster.pems : pemsOf(conf) };
+    if (namesNone && this.cluster !== undefined) return { policy, pems: this.cluster.pems };
+    const own = readFile(conf, "tls-cert-file", readCertificates);
+    // The file may end with an old cross-signature, which clients that trust the newer root ignore.
+    const certificate = firstToExpire(own.slice(0, 2));
+    return { policy, pems: pemsOf(conf, own), limiting: { certificate, path: conf["tls-cert-file"] } };
   }
 }
 
@@ -142,8 +159,7 @@ function policyOf(conf: Conf): TlsPolicy {
   };
 }
 
-function pemsOf(conf: Conf): Pems {
-  const own = readFile(conf, "tls-cert-file", readCertificates);
+function pemsOf(conf: Conf, own: readonly Certificate[]): Pems {
   const key = readFile(conf, "tls-key-file", readPrivateKey);
   const leaf = own.slice(0, 1);
   const unsupported = unsupportedIn(leaf, leaf);

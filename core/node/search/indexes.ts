@@ -36,6 +36,7 @@ import { PrefixTable } from "./prefix_table.ts";
 import { CopyBudget } from "./row_snapshot.ts";
 import { NEARLY_FULL_SHARE, type Progress, SlotIndex } from "./slot_index.ts";
 import { SlotScan } from "./slot_scan.ts";
+import { Trouble } from "../../platform/troubles.ts";
 
 /** Indexing and searching let the event loop turn after this much work. */
 const SLICE_FUEL = 3000;
@@ -128,9 +129,11 @@ export class Indexes implements IndexPort {
   /** The bytes of each index that have been charged to the memory budget. */
   readonly #counted = new Map<SlotIndex, Pick<SlotIndex, "bytes" | "freeBytes">>();
   #cancel: Cancel | undefined;
+  readonly #unreadable: Trouble;
   #isStopped = false;
 
   constructor(private readonly parts: Parts) {
+    this.#unreadable = new Trouble(parts, "index-definitions");
     const { engine } = parts;
     const { msn } = engine.options.settings;
     this.catalogSlot = slotOfKey(engine.options.settings, INDEXES_KEY);
@@ -238,6 +241,7 @@ export class Indexes implements IndexPort {
     const ids = new Set(catalog.map(({ id }) => id));
     const dropped = this.all.filter(({ entry }) => !ids.has(entry.id));
     const before = this.#indexes;
+    this.#unreadable.resolve();
     this.#catalogLsn = lsn;
     this.#indexes = new Map();
     this.#prefixes = new PrefixTable();
@@ -327,7 +331,7 @@ export class Indexes implements IndexPort {
    * slot's owner.
    */
   #readCatalog(): void {
-    const { engine, log } = this.parts;
+    const { engine } = this.parts;
     if (!this.#isCatalogStale || !isWhole(engine, this.catalogSlot, 0)) return;
     this.#isCatalogStale = false;
     const { committedLsn } = engine.slot(this.catalogSlot);
@@ -335,7 +339,7 @@ export class Indexes implements IndexPort {
     try {
       this.#adopt(decodeCatalog(this.storedCatalog()), committedLsn);
     } catch (error) {
-      log("error", "the definitions of the search indexes cannot be read", { error: messageOf(error) });
+      this.#unreadable.report(error);
     }
   }
 
@@ -575,6 +579,7 @@ export class Indexes implements IndexPort {
     this.#cancel?.();
     this.#cancelRetry?.();
     this.#leftOutLog.stop();
+    this.#unreadable.clear();
   }
 }
 

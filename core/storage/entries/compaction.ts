@@ -1,7 +1,6 @@
 /** Reclaims the disk space of overwritten and deleted entries. */
 
 import { known } from "../../platform/assert.ts";
-import { messageOf } from "../../platform/errors.ts";
 import { throttleAfter } from "../../platform/own_time.ts";
 import { DiskError, type World } from "../../platform/ports.ts";
 import type { DiskBudget } from "../disk_budget.ts";
@@ -18,6 +17,7 @@ import {
 } from "./data_record.ts";
 import type { Entries } from "./entries.ts";
 import type { SlotState } from "./slot_state.ts";
+import { Trouble } from "../../platform/troubles.ts";
 
 /** After a step, compaction pauses for up to this many times as long as the step took. */
 const THROTTLE_FACTOR = 8;
@@ -57,11 +57,16 @@ export class Compaction {
   #running: Promise<void> | undefined;
   #stopped = false;
 
-  constructor(readonly parts: CompactionParts) {}
+  readonly #trouble: Trouble;
+
+  constructor(readonly parts: CompactionParts) {
+    this.#trouble = new Trouble(parts, "compaction");
+  }
 
   /** Starts compacting if a file is due and no compaction is in progress. */
   consider(): void {
-    if (this.#stopped || this.#running !== undefined || this.#next() === undefined) return;
+    if (this.#stopped || this.#running !== undefined) return;
+    if (this.#next() === undefined) return this.#trouble.resolve();
     this.#running = this.#run().finally(() => this.#running = undefined);
   }
 
@@ -73,6 +78,7 @@ export class Compaction {
   async stop(): Promise<void> {
     this.#stopped = true;
     await this.#running;
+    this.#trouble.clear();
   }
 
   /** Resolves when no compaction is in progress. */
@@ -128,7 +134,7 @@ export class Compaction {
   }
 
   async #run(): Promise<void> {
-    const { log, failed, checkpoint, budget } = this.parts;
+    const { failed, checkpoint, budget } = this.parts;
     try {
       // Only a checkpoint deletes the old generations. Several small files share one.
       let rewrittenBytes = 0;
@@ -141,9 +147,10 @@ export class Compaction {
         rewrittenBytes = 0;
       }
       if (rewrittenBytes > 0) await checkpoint();
+      this.#trouble.resolve();
     } catch (error) {
       if (error instanceof DiskError && error.fault === "io") failed(error);
-      else log("warn", "compaction was postponed", { error: messageOf(error) });
+      else this.#trouble.report(error);
     }
   }
 

@@ -98,6 +98,11 @@ export class DataFile {
     assert(this.#liveBytes >= 0 && this.#liveBytes <= this.#size, "0 <= liveBytes <= size");
   }
 
+  /** Whether the file has been written, and its path no longer leads to it. */
+  isDeleted(): boolean {
+    return this.#file?.isDeleted() ?? false;
+  }
+
   /** The bytes appended since the last successful sync began. */
   get unsyncedBytes(): number {
     return this.#size - this.#syncedSize;

@@ -552,8 +552,19 @@ export class LogWriter {
     this.#start = this.#position;
   }
 
+  /** The path of a segment that somebody else has deleted, and that no checkpoint has made up for yet. */
+  deletedSegment(): string | undefined {
+    if (this.#file.isDeleted()) return this.#file.path;
+    const closed = this.#closedBytes.keys().map((segment) => segmentPath(this.directory, segment));
+    return closed.find((path) => !this.disk.exists(path));
+  }
+
   /** Removes segments that the log no longer needs. Some are kept as spares, as long as those are wanted. */
   async release(segments: readonly number[], wantsSpares: () => boolean, step: Step): Promise<void> {
+    this.#forgetDeletedSpares();
+    for (const segment of this.#closedBytes.keys()) {
+      if (!this.disk.exists(segmentPath(this.directory, segment))) this.#closedBytes.delete(segment);
+    }
     const sparesMax = wantsSpares() ? SPARES_MAX : 0;
     for (const spare of this.#spares.splice(sparesMax)) this.disk.remove(spare);
     const pathOf = (segment: number) => segmentPath(this.directory, segment);
@@ -577,7 +588,17 @@ export class LogWriter {
     this.#next?.close();
   }
 
+  #forgetDeletedSpares(): void {
+    const left = this.#spares.filter((path) => this.disk.exists(path));
+    this.#spares.splice(0, Infinity, ...left);
+  }
+
   #openNext(): DiskFile {
+    this.#forgetDeletedSpares();
+    if (!this.disk.exists(this.directory)) {
+      this.disk.makeDirectory(this.directory);
+      this.disk.syncDirectoryNow(this.directory.slice(0, this.directory.lastIndexOf("/")));
+    }
     const path = segmentPath(this.directory, this.#segment + 1);
     const spare = this.#spares.pop();
     if (spare !== undefined) this.disk.renameNow(spare, path);

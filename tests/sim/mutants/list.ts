@@ -87,6 +87,7 @@ import { SEARCH_WORDS_MUTANTS } from "./search_words.ts";
 import { READ_LEASE_MUTANTS } from "./read_leases.ts";
 import { SEARCH_MUTANTS } from "./search.ts";
 import { SEARCH_LOAD_MUTANTS } from "./search_load.ts";
+import { TROUBLE_MUTANTS } from "./troubles.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
@@ -146,6 +147,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CLOCK_MUTANTS,
   ...SICK_MUTANTS,
   ...ONE_DISK_MUTANTS,
+  ...TROUBLE_MUTANTS,
   ...SIZE_MUTANTS,
   ...SECOND_FAULT_MUTANTS,
   ...COSTLY_TEXT_MUTANTS,

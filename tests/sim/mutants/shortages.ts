@@ -19,8 +19,8 @@ export const SHORTAGE_MUTANTS: readonly Mutant[] = [
     [
       "shortages: a module is loaded without descriptors",
       "platform/descriptors.ts",
-      "requireSpareDescriptors();\n  return await",
-      "return await",
+      "requireSpareDescriptors();\n  try {\n    return await",
+      "try {\n    return await",
       "Deno remembers the failure",
     ],
     [

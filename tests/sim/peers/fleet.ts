@@ -8,7 +8,7 @@ import { messageOf } from "../../../core/platform/errors.ts";
 import { type KeyLayout, layoutOfShards } from "../../../core/platform/limits.ts";
 import type { World } from "../../../core/platform/ports.ts";
 import { replaceFileNow } from "../../../core/platform/replace_file.ts";
-import { Machine, MachineDisk, type Surroundings } from "../machine.ts";
+import { idleWorld, Machine, MachineDisk, type Surroundings } from "../machine.ts";
 import { quietPlan } from "../plan.ts";
 import { RedisClient } from "../transactions/redis_client.ts";
 import { Prober } from "../verdict/probe.ts";
@@ -22,6 +22,7 @@ import { Elections } from "./elections.ts";
 import { redisAddress } from "./redis_port.ts";
 import { type Directives, nodeAddress, SimServer } from "./server.ts";
 import { SERVER_DIRECTORY, SimZooKeeper, ZOOKEEPER_NAME } from "./zookeeper.ts";
+import { Onlooker } from "../onlooker.ts";
 
 /** A machine, and the flags of its next start. */
 export interface Host {
@@ -83,14 +84,17 @@ export class Fleet {
       timerLateMsMax: 2,
     };
     this.elections = new Elections(this.around);
-    const idle = {
-      start: () => Promise.resolve(),
-      stop: () => Promise.resolve(),
-      stopped: new Promise<never>(() => {}),
-    };
-    const outside = new Machine(this.around, "outside", random.fork("outside"), undefined, () => idle);
-    outside.start();
-    this.#outside = outside.world!;
+    this.#outside = idleWorld(this.around, "outside", random.fork("outside"));
+  }
+
+  /** Scrapes, probes and asks the machines at random moments from now on. `passwords` are tried for INFO. */
+  keepLooking(passwords: readonly string[]): void {
+    const { scheduler, violated } = this.around;
+    const servers = () => this.hosts.flatMap(({ machine }) => machine.program?.parts ?? []);
+    const onlooker = new Onlooker({ scheduler, servers, violated }, this.random.fork("onlooker"));
+    onlooker.start();
+    const ports = () => this.hosts.map(({ address }) => redisAddress(address));
+    void onlooker.keepAsking(this.#outside, ports, passwords.map((password) => ["AUTH", password]));
   }
 
   /** Adds empty machines that have each other and `others` as peers. They do not run yet. */

@@ -49,6 +49,7 @@ class Run {
     const { fleet, fleet: { random } } = this;
     for (const { machine } of this.#hosts) machine.startIn(random.between(0, 3000));
     void fleet.keepWriting(this.#hosts);
+    fleet.keepLooking(["old", "new"]);
     if (random.chance(0.5)) await this.#disturb();
     await this.#settle();
     await revoke(fleet, random.pick(this.#hosts));

@@ -15,6 +15,7 @@ import { DeclaredUsers } from "../../../core/server/users.ts";
 import type { Program } from "../machine.ts";
 import { SimRedisPort } from "./redis_port.ts";
 import { SERVER_DIRECTORY, type SimZooKeeper } from "./zookeeper.ts";
+import type { Master } from "../../../core/master/master.ts";
 
 /** What a machine's redis.conf says. */
 export interface Directives {
@@ -55,6 +56,8 @@ export class SimServer implements Program {
   readonly port: SimRedisPort;
   /** The machine was drained, and is idle. */
   isRetired = false;
+  /** The master and the node, from when an HTTP port would report on them. */
+  readonly parts: (Master | DataNode)[] = [];
   readonly #address: string;
   readonly #server: Server<World>;
 
@@ -105,6 +108,11 @@ export class SimServer implements Program {
       connect: (node) => Promise.resolve(createClient({ ...world, masters: [node] })),
       tell: (line) => world.log("info", line),
       port: this.port,
+      monitor: {
+        open: () => Promise.resolve(),
+        add: (part) => void this.parts.push(part),
+        close: () => Promise.resolve(),
+      },
     });
   }
 

@@ -121,6 +121,10 @@ class CrashingFile implements DiskFile {
     return this.disk.reading(() => this.file.sizeBytes());
   }
 
+  isDeleted(): boolean {
+    return this.disk.reading(() => this.file.isDeleted());
+  }
+
   read(into: Uint8Array, offset: number): number {
     return this.disk.reading(() => this.file.read(into, offset));
   }

@@ -150,6 +150,11 @@ export class SimDisk implements Disk {
     return this.#shown.has(path) || this.#directories.has(path);
   }
 
+  leadsTo(path: string, inode: SimInode): boolean {
+    this.#alive(path);
+    return this.#shown.get(path) === inode;
+  }
+
   prefetch(_path: string, _offset: number, _bytes: number): Promise<void> {
     return this.faults.isCold ? this.syncing() : Promise.resolve();
   }
@@ -279,6 +284,10 @@ class SimFile implements DiskFile {
 
   sizeBytes(): number {
     return this.inode.size;
+  }
+
+  isDeleted(): boolean {
+    return !this.disk.leadsTo(this.path, this.inode);
   }
 
   read(into: Uint8Array, offset: number): number {

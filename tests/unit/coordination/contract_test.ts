@@ -169,7 +169,7 @@ Deno.test("session: a long run of failed passes is logged once", async () => {
   const sim = new SimWorld(9);
   const warnings: string[] = [];
   const log: Log = (level, message, fields) =>
-    void (level === "warn" && warnings.push(`${message}: ${fields?.error}`));
+    void (level === "warn" && warnings.push(`${message}: ${fields?.reason}`));
   const world = { clock: new SimClock(sim.process("mine"), sim.random), random: sim.random, log };
   const user = { pass: () => Promise.reject(new Error("no")), ended: () => {} };
   const loop = new SessionLoop(

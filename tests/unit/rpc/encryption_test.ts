@@ -11,7 +11,8 @@ import {
 import { status as Status } from "@grpc/grpc-js";
 import { once } from "node:events";
 import http2 from "node:http2";
-import { createConnection, type Socket } from "node:net";
+import { type AddressInfo, createConnection, type Socket } from "node:net";
+import tls from "node:tls";
 import { TestAuthority } from "./certificates.ts";
 import { batch, bindFixture, key, newCliTransport, newNoticed, newTransport } from "./fixture.ts";
 import { RingAccess } from "../../../core/cluster/access.ts";
@@ -24,6 +25,7 @@ import { createRing, type Ring } from "../../../core/ring/ring.ts";
 import { hashOfToken } from "../../../core/tls/certificates.ts";
 import { kv } from "../../../core/rpc/messages.ts";
 import { cluster, health } from "../../../core/rpc/server_messages.ts";
+import { newKeyPair, selfIssuer, signCertificate } from "../../../core/host/ca/sign.ts";
 import { KeyAccess, type User } from "../../../proto/gen/kv/v1/ring.ts";
 
 const TIMEOUT_MS = 10_000;
@@ -252,4 +254,21 @@ Deno.test("a server that may lack the newest ring sends an unknown user elsewher
   assertEquals(codes(), ["unavailable", "unavailable"]);
   isCurrent = true;
   assertEquals(codes(), ["forbidden", "forbidden"]);
+});
+
+Deno.test("encryption: a server's certificate that has expired is named so, with its date", async () => {
+  using authority = await TestAuthority.make();
+  const keys = newKeyPair();
+  const dates = { notBeforeMs: Date.UTC(2020, 0), notAfterMs: Date.UTC(2021, 0) };
+  const request = { commonName: "node.kv", names: ["node.kv"], publicKey: keys.publicKey, ...dates };
+  const cert = signCertificate(request, selfIssuer("node.kv", keys));
+  const key = keys.privateKey.export({ type: "pkcs8", format: "pem" });
+  const server = tls.createServer(
+    { cert, key, ALPNProtocols: ["h2"] },
+    (socket) => socket.on("error", () => {}).resume(),
+  );
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const result = await get(address, authority.open("node")).finally(() => server.close());
+  assertMatch(result, /its certificate has expired on 2021-01-01/);
 });

@@ -13,6 +13,7 @@ import { KvError } from "../../../core/platform/errors.ts";
 import type { Clock, Log } from "../../../core/platform/ports.ts";
 import { systemClock } from "../../../core/platform/system.ts";
 import { needs } from "../../runner/tools.ts";
+import { troublesOf } from "../../../core/platform/troubles.ts";
 
 const DAY_MS = 86_400_000;
 const RELEASED = `${import.meta.dirname}/released_chain.pem`;
@@ -319,3 +320,27 @@ Deno.test("certificates: fuzz: corrupt DER and PEM are parsed or refused", needs
     }
   });
 });
+
+Deno.test(
+  "certificates: a near end and an expiry are troubles, until the files are renewed",
+  needs("openssl"),
+  () => {
+    using ssl = new OpenSsl();
+    ssl.make("ca", { flags: `${P256} -days 10` });
+    ssl.make("leaf", { by: "ca", extensions: SERVER });
+    let days = 0;
+    const clock: Clock = { ...systemClock, wallMs: () => Date.now() + days * DAY_MS, every: () => () => {} };
+    const certificates = new Certificates(ssl.install("server", ["ca"], ["leaf"]), { clock, log: () => {} });
+    const troublesOn = (day: number) => {
+      days = day;
+      certificates.reload();
+      return troublesOf(clock).map(({ name, cause }) => `${name}: ${cause}`).join();
+    };
+    assertEquals(troublesOn(1), "");
+    assertMatch(troublesOn(9.5), /^certificate-ends: \S+ca.crt expires on [^,]+$/);
+    assertMatch(troublesOn(11), /^certificate-expired: \S+ca.crt expired on [^,]+$/);
+    ssl.make("renewed", { subject: "/CN=ca", flags: "-key ca.key -days 100" });
+    ssl.install("server", ["renewed"], ["leaf"]);
+    assertEquals(troublesOn(11), "");
+  },
+);

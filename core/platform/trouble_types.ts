@@ -1,0 +1,258 @@
+/** Every fault that can last in a running server: what it is, when it counts, and the way out. See `troubles.ts`. */
+
+import type { LogLevel } from "./ports.ts";
+
+export interface TroubleType {
+  /** The kind of its problem in the verdict. */
+  readonly kind:
+    | "certificates"
+    | "coordinator"
+    | "disks"
+    | "indexes"
+    | "keys"
+    | "replicas"
+    | "servers"
+    | "voters";
+  /**
+   * What it means for the verdict. A `note` does not count. A `symptom` usually has a cause that the verdict names, so it
+   * is a problem only if there is no other. `unavailable` means that clients cannot use the slots of this server.
+   */
+  readonly weight: "note" | "symptom" | "degraded" | "unavailable";
+  readonly level: LogLevel;
+  /** The message of the log, and the start of the problem's text. */
+  readonly what: string;
+  readonly todo: string;
+  /** It counts once it has lasted this long. */
+  readonly graceMs: number;
+  /** It is logged at the first report after this time. The default is 0. */
+  readonly quietMs?: number;
+  /** It ends by itself if it is not reported for this long. That suits a loop that works for many slots. */
+  readonly lapseMs?: number;
+  /** How often it is logged again. */
+  readonly logPeriodMs?: number;
+}
+
+/** A few attempts fit into this time, and so does a failover. */
+const RETRIES_MS = 10_000;
+/** A wait is explained after this time. */
+const WAIT_MS = 5000;
+const DAY_MS = 86_400_000;
+
+const CHECK_DISK = "check the free space and the free inodes of that disk, and the limit of open files";
+
+/** The troubles by their names, which are stable: they are the labels of `kv_troubles`. */
+export const TROUBLE_TYPES = {
+  "files-gone": {
+    kind: "disks",
+    weight: "degraded",
+    level: "error",
+    what: "the data directory has lost files, so writes are refused, and its keys end with this process",
+    todo:
+      "if the files were moved, move them back. Otherwise keep this server running until its keys are safe: " +
+      "on other replicas, or in a backup that you take now. Then start it on a new directory",
+    graceMs: 0,
+  },
+  "log-gone": {
+    kind: "disks",
+    weight: "degraded",
+    level: "error",
+    what: "a file of the log is gone, so a crash would lose writes until the next checkpoint has ended",
+    todo:
+      "keep this server running: it takes that checkpoint now. Stop whatever deletes files in its directory",
+    graceMs: 0,
+  },
+  "checkpoints": {
+    kind: "disks",
+    weight: "degraded",
+    level: "warn",
+    what: "checkpoints fail, so the log grows",
+    todo: `${CHECK_DISK}. kv keeps trying`,
+    graceMs: WAIT_MS,
+  },
+  "compaction": {
+    kind: "disks",
+    weight: "symptom",
+    level: "warn",
+    what: "compaction fails, so the space of old values is not freed",
+    todo: `${CHECK_DISK}. kv tries again after the next checkpoint`,
+    graceMs: RETRIES_MS,
+  },
+  "saved-ring": {
+    kind: "disks",
+    weight: "symptom",
+    level: "warn",
+    what: "the ring cannot be saved, so a recovery without ZooKeeper would find an old one",
+    todo: `${CHECK_DISK}. kv keeps trying`,
+    graceMs: RETRIES_MS,
+    quietMs: WAIT_MS,
+  },
+  "clock-offsets": {
+    kind: "disks",
+    weight: "symptom",
+    level: "warn",
+    what: "cannot save the clock offsets; TTLs may be off after a restart",
+    todo: `${CHECK_DISK}. kv keeps trying`,
+    graceMs: RETRIES_MS,
+    lapseMs: RETRIES_MS,
+  },
+  "cleanup": {
+    kind: "disks",
+    weight: "symptom",
+    level: "warn",
+    what: "flushed keys or deleted collections cannot be removed, so their space is not freed",
+    todo: "remove the cause. kv keeps trying",
+    graceMs: 3 * RETRIES_MS,
+    quietMs: RETRIES_MS,
+    lapseMs: WAIT_MS,
+  },
+  "quarantine": {
+    kind: "replicas",
+    weight: "degraded",
+    level: "warn",
+    what: "a replica cannot be quarantined in aside/ yet, so it stays as it is and does not catch up",
+    todo: `${CHECK_DISK}. kv keeps trying`,
+    graceMs: RETRIES_MS,
+    // An owner that is refused asks again within a minute.
+    lapseMs: 9 * RETRIES_MS,
+  },
+  "salvage": {
+    kind: "replicas",
+    weight: "degraded",
+    level: "error",
+    what: "a replica could not be salvaged, so the slot that was forced on it is not served",
+    todo: `${CHECK_DISK}. kv keeps trying`,
+    graceMs: WAIT_MS,
+    lapseMs: RETRIES_MS,
+  },
+  "index-definitions": {
+    kind: "indexes",
+    weight: "degraded",
+    level: "error",
+    what: "the definitions of the search indexes cannot be read",
+    todo: "if a newer version of kv has written them, upgrade this server. Otherwise check its disk",
+    graceMs: RETRIES_MS,
+  },
+  "certificate-expired": {
+    kind: "certificates",
+    weight: "unavailable",
+    level: "error",
+    what: "a certificate has expired, so new connections fail",
+    todo: "issue a new one, and copy it to all servers at once. They load it without a restart",
+    graceMs: 0,
+  },
+  "certificate-ends": {
+    kind: "certificates",
+    weight: "note",
+    level: "warn",
+    what: "a certificate expires soon, and new connections will fail then",
+    todo: "issue a new one, and copy it to one server after the other",
+    graceMs: 0,
+    logPeriodMs: DAY_MS,
+  },
+  "certificate-files": {
+    kind: "certificates",
+    weight: "degraded",
+    level: "warn",
+    what: "new certificates are not used; the previous ones stay in use",
+    todo: "correct the files before the next restart, which would fail with them",
+    // Operators replace the files one by one.
+    graceMs: 6 * RETRIES_MS,
+    logPeriodMs: DAY_MS,
+  },
+  "tls-transition": {
+    kind: "certificates",
+    weight: "symptom",
+    level: "warn",
+    what: "a step of turning TLS on has failed; retrying",
+    todo: "start all servers, and check that they reach each other",
+    graceMs: 3 * RETRIES_MS,
+  },
+  "zookeeper": {
+    kind: "voters",
+    weight: "degraded",
+    level: "error",
+    what: "ZooKeeper does not start, or keeps ending",
+    todo: "repair Java, ZooKeeper or what else this names. kv keeps trying",
+    graceMs: RETRIES_MS,
+    // A test start may take 45 s.
+    lapseMs: 6 * RETRIES_MS,
+  },
+  "peers": {
+    kind: "voters",
+    weight: "symptom",
+    level: "warn",
+    what: "a step of joining the peers has failed; retrying",
+    todo: "check the disk of this machine, and that it reaches the others",
+    graceMs: RETRIES_MS,
+  },
+  "coordinator": {
+    kind: "coordinator",
+    weight: "symptom",
+    level: "warn",
+    what: "a coordinator call failed; retrying",
+    todo: "check that ZooKeeper runs, admits this server, and has room on its disk",
+    graceMs: RETRIES_MS,
+    quietMs: RETRIES_MS,
+  },
+  "secret": {
+    kind: "coordinator",
+    weight: "symptom",
+    level: "warn",
+    what: "the secret of the machines cannot be read or stored",
+    todo: "check that ZooKeeper runs and admits this server, and the disk of this machine",
+    graceMs: RETRIES_MS,
+    quietMs: RETRIES_MS,
+  },
+  "start": {
+    kind: "servers",
+    weight: "symptom",
+    level: "info",
+    what: "the start is waiting",
+    todo: "see kv status",
+    graceMs: 3 * RETRIES_MS,
+    quietMs: WAIT_MS,
+    logPeriodMs: 6 * RETRIES_MS,
+  },
+  "descriptors": {
+    kind: "servers",
+    weight: "degraded",
+    level: "error",
+    what: "the process is out of file descriptors",
+    todo: "raise the limit of open files, with ulimit -n or LimitNOFILE",
+    graceMs: WAIT_MS,
+  },
+  "program-files": {
+    kind: "servers",
+    weight: "degraded",
+    level: "error",
+    what: "a part of kv cannot be loaded, so the commands that need it fail",
+    todo: "restart this server, and keep cleaners away from the directory that this names",
+    graceMs: 0,
+  },
+  "maxmemory-directives": {
+    kind: "servers",
+    weight: "note",
+    level: "error",
+    what: "the maxmemory directives were not applied",
+    todo: "restart this server, or use CONFIG SET",
+    graceMs: 0,
+  },
+  "next-password": {
+    kind: "servers",
+    weight: "note",
+    level: "warn",
+    what: "the password of the next start was not added",
+    todo: "remove the cause before this server restarts",
+    graceMs: RETRIES_MS,
+  },
+  "following": {
+    kind: "keys",
+    weight: "degraded",
+    level: "error",
+    what: "following has stopped, and writes are still refused",
+    todo: "remove the cause, and send REPLICAOF again. To take writes instead, send REPLICAOF NO ONE",
+    graceMs: 0,
+  },
+} as const satisfies Record<string, TroubleType>;
+
+export type TroubleName = keyof typeof TROUBLE_TYPES;
