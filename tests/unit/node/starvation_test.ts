@@ -137,7 +137,7 @@ Deno.test("starvation: a survivor that stalls during a failover stays in sync", 
 });
 
 Deno.test("two of three machines that lose power leave one that serves, within a client's timeout", async () => {
-  const { cluster, allWrite } = await underWrites();
+  const { cluster, allWrite } = await underWrites({ minInSync: 1 });
   for (const node of cluster.nodes.slice(1)) node.kill("power");
   await allWrite(5000);
 });

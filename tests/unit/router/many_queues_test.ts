@@ -80,7 +80,7 @@ Deno.test("many queues: jobs that come seconds apart need no new grants", async 
 });
 
 Deno.test("a blocked client finds an element that a forced owner has brought back", async () => {
-  const { call, connect, run, stage } = await world();
+  const { call, connect, run, stage } = await world({ minInSync: 1 });
   const { network, nodes } = stage.cluster;
   const lost = nodes.filter(({ name }) => name !== "standby1");
   await call("lpush q x");
