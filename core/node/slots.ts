@@ -295,7 +295,7 @@ export class NodeSlots {
       const lacksLease = (serving && !canServe) || undefined;
       const forceable = running?.election.outrunBy ??
         (running?.election.waitsForCopies ? this.self : undefined);
-      const lacksMajority = running?.lacksMajority || undefined;
+      const lacksMajority = running?.election.lacksMajority || undefined;
       const waits = {
         forceable,
         lacksMajority,

@@ -49,8 +49,6 @@ export interface Owner extends KnownLog {
   readonly members: readonly NodeRef[];
   /** Whether the owner may lack writes: it has restarted, and no follower has confirmed its log yet. */
   readonly isUnconfirmed: boolean;
-  /** Whether the owner may not begin its epoch until more replicas have shown their logs. See `Election`. */
-  readonly lacksMajority?: boolean;
   /** How many replies to clients have asked for a confirmation so far. A heartbeat that is sent now covers them all. */
   readonly asks: number;
   /** The last LSN in the owner's log file. A full disk cannot take back records up to here, so they may be sent. */
@@ -501,8 +499,6 @@ export class Progress {
   #wayFrom(position: SlotPosition): CatchUp {
     const { counts, owner } = this;
     if (owner.isUnconfirmed && this.#isMoreComplete(position)) return { kind: "ahead" };
-    // A copy of the owner's own log would count as another replica's answer. A snapshot waits until the owner serves.
-    if (!counts && !this.hasLog && owner.lacksMajority) return { kind: "snapshot", since: 0 };
     // In a log of another history the same position may hold another record, so nothing of it may stay.
     const { damaged, runEpochs, runLsns } = position;
     const isAhead = isAheadOf(owner.alone, runEpochs.at(-1)!, runLsns.at(-1)!);

@@ -149,10 +149,6 @@ export class SlotOwner implements Owner {
     return this.#startLsn === 0 && !this.#parts.leases.isConfirmed(this.slot);
   }
 
-  get lacksMajority(): boolean {
-    return this.election.lacksMajority;
-  }
-
   get alone(): readonly UncleanElection[] {
     return this.election.alone;
   }

@@ -26,7 +26,7 @@ export function keepEndingHopelessWaits(cluster: Cluster): void {
   const { nodes, invariants, rings, scheduler } = cluster;
   scheduler.after(LOOK_EVERY_MS, () => {
     for (const { program } of nodes.filter(({ ready }) => ready)) {
-      for (const { slot, lacksMajority } of program!.ownership.owners.values()) {
+      for (const { slot, election: { lacksMajority } } of program!.ownership.owners.values()) {
         const hasLostMember = rings.ring!.slots[slot]!.isr.some(({ id }) =>
           invariants.liveNode(id) === undefined
         );

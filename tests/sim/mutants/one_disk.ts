@@ -26,11 +26,11 @@ export const ONE_DISK_MUTANTS: readonly Mutant[] = [
     "this.#needsMajority = false;",
     "an old value is served, and the others adopt it",
   ], [
-    "old disk: an empty node gets the log of an owner that waits",
-    "progress.ts",
-    "!counts && !this.hasLog && owner.lacksMajority",
-    "false",
-    "after a restart, the owner's own log counts twice",
+    "old disk: an empty node counts for the majority",
+    "election.ts",
+    "answered.filter(({ hasLog }) => hasLog).length",
+    "answered.length",
+    "an old disk serves beside a replacement",
   ]]),
   ...mutantsOf("core/master", { test: "tests/unit/master/peak_test.ts" }, [[
     "count of nodes: a dead member counts",

@@ -126,8 +126,9 @@ for (const index of [0, 1]) {
 Deno.test("old disk: an empty replacement makes no majority, even after a further restart", async () => {
   const three = await ThreeReplicas.start(DEFAULTS);
   const [a, b] = three.nodes;
-  for (const node of three.nodes) node.kill("process");
   three.stage.cluster.lose(b);
+  await three.inSync(2);
+  for (const node of three.nodes) node.kill("process");
   for (const node of [a, b]) node.start();
   await three.stage.pass(40_000);
   await three.restart(a);
