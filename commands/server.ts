@@ -13,8 +13,8 @@ export const serverCommand: Command = {
   description:
     `Takes the file and the directives of redis-server, such as --port, --bind, --dir and --requirepass.
 It prints "ready redis ADDRESS", and runs until a signal or SHUTDOWN. Its data is in DIR/kv-server,
-and a new server first loads DIR/dump.rdb. Without a password (--requirepass, or the variable
-KV_REDIS_PASSWORD), it serves only its own machine.
+and a new server first loads DIR/dump.rdb, which it then keeps fresh. Without a password
+(--requirepass, or the variable KV_REDIS_PASSWORD), it serves only its own machine.
 
 Alone it keeps one copy of the data. With --peers, three machines have one each, a write needs two
 of them, and any one may fail. They need Java, and --tls with the directory that kv cert node makes.`,

@@ -1,8 +1,15 @@
 /** A new server whose `dir` has the files of a Redis. It never starts empty beside them, and the load leaves them as they are. */
 
 import { existsSync } from "@std/fs";
-import { nameUnloadedFiles } from "../../core/host/server/data_files.ts";
-import { bytesAt, noteKnown } from "../../core/host/server/known_files.ts";
+import { dirname } from "node:path";
+import {
+  filesInLogDirectory,
+  manifestOf,
+  presentLog,
+  tombstoneOf,
+} from "../../core/host/server/append_log.ts";
+import { checkUnloadedFiles } from "../../core/host/server/data_files.ts";
+import { bytesAt, KnownFiles, type RedisFile, singleFile } from "../../core/host/server/known_files.ts";
 import { pathOf } from "../../core/host/server/plan.ts";
 import type { ServerContext } from "./context.ts";
 import { ifExists } from "../../core/host/if_exists.ts";
@@ -18,29 +25,40 @@ import type { ServerParts } from "../../core/server/parts.ts";
 const MARKER = "loading";
 
 interface RedisData {
+  /** The path to load: an RDB file, a log of one file, or a manifest. */
   readonly path: string;
   /** True for an append-only log, and false for an RDB file. */
   readonly isLog: boolean;
-  /** The path that covers all of Redis' data: its one file, or the directory of an append-only log of several files. */
-  readonly whole: string;
+  readonly file: RedisFile;
 }
 
 /**
- * Returns what must be loaded before any client is served, and names all other data files. To be called before the
- * node starts.
+ * Resolves with what must be loaded before any client is served, and checks all other data files. To be called before
+ * the node starts.
  *
  * @throws KvError `refused`
  */
-export function pendingRedisData(plan: ServerContext, isAlone: boolean): RedisData | undefined {
-  const data = dataToLoad(plan, isAlone);
-  nameUnloadedFiles(plan, data?.whole);
+export async function pendingRedisData(
+  plan: ServerContext,
+  isAlone: boolean,
+): Promise<RedisData | undefined> {
+  const isResumed = isLoadingFile(plan);
+  const hasData = existsSync(`${plan.directory}/node`) && !isResumed;
+  const data = hasData ? undefined : dataToLoad(plan, isAlone, isResumed);
+  await checkUnloadedFiles(plan, { hasData, loaded: data?.file.path });
+  if (hasData) return undefined;
+  // The files that a first start passes over are older than its data, and must not stop a later one.
+  const passed = [presentDump(plan), mayUseLog(plan) && data === undefined ? presentLog(plan) : undefined];
+  for (const file of passed) {
+    if (file !== undefined && file.path !== data?.file.path) {
+      await new KnownFiles(plan.directory).beginWith(file);
+    }
+  }
   return data;
 }
 
-function dataToLoad(plan: ServerContext, isAlone: boolean): RedisData | undefined {
+function dataToLoad(plan: ServerContext, isAlone: boolean, isResumed: boolean): RedisData | undefined {
   const { directory, conf } = plan;
-  const isResumed = isLoadingFile(plan);
-  if (existsSync(`${directory}/node`) && !isResumed) return undefined;
   refuseClusterNode(plan);
   const hasOtherSource = conf.replicaof.length > 0 || "restore-from" in plan.typed;
   const data = hasOtherSource && !isResumed ? undefined : redisData(plan);
@@ -75,31 +93,53 @@ function refuseClusterNode(plan: ServerContext): void {
   );
 }
 
+function presentDump(plan: ServerContext): RedisFile | undefined {
+  const path = pathOf(plan, "dbfilename");
+  return path !== undefined && ifExists(path, Deno.statSync)?.size ? singleFile(path) : undefined;
+}
+
+/** Whether a log may be the instance's data. A command line may have lost its `appendonly yes`. */
+function mayUseLog({ conf, places }: ServerContext): boolean {
+  return conf.appendonly === "yes" || !places.has("appendonly");
+}
+
+/** Finds the log to load. Files under other names count too, so that their load fails for want of a manifest. */
+function logData(plan: ServerContext): RedisData | undefined {
+  const file = presentLog(plan);
+  if (file?.parts.includes(file.path)) return { path: file.path, isLog: true, file };
+  const parts = file?.parts ?? (tombstoneOf(plan) === undefined ? filesInLogDirectory(plan) : []);
+  if (parts.length === 0) return undefined;
+  const path = manifestOf(plan)!;
+  return { path, isLog: true, file: { path: dirname(path), parts } };
+}
+
 /** Finds the file of Redis to load. As in Redis, `appendonly` decides between the log and the RDB file. */
 function redisData(plan: ServerContext): RedisData | undefined {
-  const { conf, places } = plan;
-  const logs = pathOf(plan, "appenddirname");
-  const hasContent = (path: string | undefined) => path !== undefined && ifExists(path, Deno.statSync)?.size;
-  const findLog = () =>
-    logs !== undefined && ifExists(logs, (path) => [...Deno.readDirSync(path)].length)
-      ? `${logs}/${conf.appendfilename}.manifest`
-      : [pathOf(plan, "appendfilename")].find(hasContent);
-  const rdb = [pathOf(plan, "dbfilename")].find(hasContent);
-  const log = conf.appendonly === "no" && places.has("appendonly") ? undefined : findLog();
-  if (log === undefined) return rdb === undefined ? undefined : { path: rdb, isLog: false, whole: rdb };
-  const whole = log.startsWith(`${logs}/`) ? logs! : log;
-  if (rdb === undefined || conf.appendonly === "yes") return { path: log, isLog: true, whole };
+  const file = presentDump(plan);
+  const rdb = file && { path: file.path, isLog: false, file };
+  if (!mayUseLog(plan)) return rdb;
+  const log = logData(plan);
+  const prefersLog = rdb === undefined || plan.conf.appendonly === "yes";
+  const tombstone = tombstoneOf(plan);
+  if (log === undefined && prefersLog && tombstone !== undefined) {
+    throw new KvError(
+      "refused",
+      `${tombstone} shows that kv has had data here, but ${plan.directory} has none. Put that store back, or give ` +
+        "the file names that it had. To begin anew, from the RDB file if there is one, delete the first file",
+    );
+  }
+  if (log === undefined || prefersLog) return log ?? rdb;
   // The Redis that was started by the same command has loaded the RDB file.
-  if (plan.hasRedisDefaults) return { path: rdb, isLog: false, whole: rdb };
+  if (plan.hasRedisDefaults) return rdb;
   throw new KvError(
     "refused",
-    `either of ${log} and ${rdb} may be stale. Add --appendonly yes to load the first, or --appendonly no`,
+    `either of ${log.path} and ${rdb.path} may be stale. Add --appendonly yes to load the first, or --appendonly no`,
   );
 }
 
 export async function loadRedisData(
   plan: ServerContext,
-  { path, isLog, whole }: RedisData,
+  { path, isLog, file }: RedisData,
   parts: ServerParts,
   progress: LoadProgress,
 ): Promise<void> {
@@ -109,14 +149,14 @@ export async function loadRedisData(
     import("./load.ts"),
   ]);
   io.err(`loading ${path}`);
-  progress.totalBytes = bytesAt(whole);
+  progress.totalBytes = bytesAt(file.path);
   try {
     const { node } = parts;
     const former = node.ring?.loading?.loader;
     await asLoader(parts, former, async (client, id) => {
       const loader = { client, node, id, isResumed: former !== "" };
       await loadFile(plan, loader, path, isLog, (share) => progress.share = share);
-      noteKnown(directory, whole);
+      await new KnownFiles(directory).beginWith(file);
     });
   } catch (cause) {
     const way =

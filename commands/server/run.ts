@@ -5,7 +5,6 @@ import { hostBytes } from "../../core/platform/memory/container.ts";
 import { standaloneMachine } from "./alone.ts";
 import { announcedAddress, clusterEndpoint, dataEndpoint } from "../../core/host/server/announcement.ts";
 import { lastEditOf } from "../../core/host/conf/conf.ts";
-import { noteKnown } from "../../core/host/server/known_files.ts";
 import { RedisConfFile } from "../../core/host/server/conf_file.ts";
 import { confFileIn } from "./arguments.ts";
 import { isDaemon, releaseStarter, startDaemon } from "./daemon.ts";
@@ -18,7 +17,7 @@ import { planOf, type ServerContext } from "./context.ts";
 import { clientOptionsOf, pathOf } from "../../core/host/server/plan.ts";
 import { ownPod } from "../../core/host/server/pod.ts";
 import { holdDirectory, openLog, writePid } from "../../core/host/server/process.ts";
-import { loadRedisData, pendingRedisData } from "./redis_data.ts";
+import { RedisFiles } from "./redis_files.ts";
 import { checkSafeguards, claimStore } from "../../core/host/server/store_claim.ts";
 import { Supervisor } from "../../core/host/server/supervisor.ts";
 import { keepTlsStage } from "../../core/host/server/tls_stage.ts";
@@ -30,7 +29,7 @@ import { type Context, ExitCode } from "../framework/command.ts";
 import type { Monitor as HttpPort } from "../../core/host/monitor/http.ts";
 import type { Monitored } from "../../core/host/monitor/sources.ts";
 import { RedisPort } from "../../core/host/redis/port.ts";
-import { OwnDumpFile, temporarySnapshot } from "../../core/host/redis/snapshots.ts";
+import { temporarySnapshot } from "../../core/host/redis/snapshots.ts";
 import { announcePage } from "../process/announce.ts";
 import { openMonitor } from "../process/monitor.ts";
 import { redisStopRequest } from "../process/stop.ts";
@@ -39,7 +38,8 @@ import { realWorld, type ServerWorld } from "../../core/host/world.ts";
 import { howToReach } from "../up/cluster.ts";
 import type { Client } from "../../core/client/api.ts";
 import { OPERATOR_PASSWORD_NAME } from "../../core/cluster/operator_password.ts";
-import type { LoadProgress } from "../../core/frontend/loading/accounts.ts";
+import { wishIn } from "../../core/frontend/saving/save_points.ts";
+import type { SaveWish } from "../../core/frontend/snapshots.ts";
 import { DrainedError } from "../../core/membership/member_files.ts";
 import type { DataNode } from "../../core/node/data_node.ts";
 import { splitAddress } from "../../core/platform/address.ts";
@@ -62,35 +62,35 @@ export async function runServer(context: Context): Promise<number> {
     ? (await import("./peers.ts")).peerMachine(plan)
     : standaloneMachine(plan);
   const ownPorts = new OwnPorts(plan, machine, users.restrictsDefault);
-  const shutdown = Promise.withResolvers<void>();
+  const shutdown = Promise.withResolvers<SaveWish>();
   const node = (): DataNode => known(server.node, "the node of a server that serves");
-  const progress: LoadProgress = { totalBytes: 0, share: 0 };
-  const dumpFile = dumpFileOf(plan, node);
-  const port = redisPortOf(plan, machine, users, { node, progress, dumpFile, shutdown: shutdown.resolve });
+  const files = new RedisFiles(plan, () => connectTo(plan, node().address));
+  const port = redisPortOf(plan, machine, users, { node, files, shutdown: shutdown.resolve });
   const monitored: Monitored[] = [];
   const monitor = monitorOf(plan, monitored, () => port.isOpen ? [node().address] : []);
-  const server = serverOf(plan, machine, users.declared, port, monitor, progress);
+  const server = serverOf(plan, machine, users.declared, port, monitor, files);
   await using cleanup = new AsyncDisposableStack();
   cleanup.defer(holdDirectory(plan));
   await port.checkAddress();
   claimStore(plan);
   keepTlsStage(plan);
   ownPorts.keepPassword();
-  dumpFile?.removeUnfinished();
-  cleanup.defer(() => dumpFile?.removeUnfinished());
+  files.dumpFile?.removeUnfinished();
+  cleanup.defer(() => files.dumpFile?.removeUnfinished());
   openLog(plan);
   cleanup.defer(writePid(plan));
   for (const line of plan.remarks) plan.io.err(line);
   cleanup.defer(() => server.stop());
+  cleanup.defer(() => files.stop());
   const supervisor = new Supervisor(plan);
   supervisor.starting();
   cleanup.defer(() => supervisor.stopping());
-  const ended = Promise.race([redisStopRequest(plan), shutdown.promise.then(() => "SHUTDOWN")]);
-  void ended.then((cause) => stderrLog(plan.config.logLevel, "server")("info", "shutting down", { cause }));
+  const ended = stopRequestOf(plan, shutdown.promise);
   releaseStarter(plan);
   const serving = server.start().then(({ log }) => {
     ownPorts.usersApplied();
     monitored.push(port.source);
+    if (port.isOpen) files.startSaving(known(port.frontEnd, "the front end of an open port"));
     if (plan.hasRedisDefaults && isOpenToAll(plan, users.declared)) {
       plan.io.err(
         "warning: this server has no password, and serves everybody who reaches its port. Set --requirepass",
@@ -102,7 +102,13 @@ export async function runServer(context: Context): Promise<number> {
     return server.failed;
   });
   try {
-    await Promise.race([ended, serving]);
+    const wish = await Promise.race([ended, serving]);
+    // A machine with peers must hand its work over at once.
+    if (machine.isAlone && files.savePoints?.savesAtStop(wish)) {
+      supervisor.saving();
+      await port.close();
+      await files.savePoints.saveAtStop();
+    }
   } catch (error) {
     if (!(error instanceof DrainedError)) throw error;
     await server.stop();
@@ -112,13 +118,27 @@ export async function runServer(context: Context): Promise<number> {
   return ExitCode.done;
 }
 
+/** Resolves at a signal or at SHUTDOWN, with what that asks of the RDB file. */
+async function stopRequestOf(plan: ServerContext, shutdown: Promise<SaveWish>): Promise<SaveWish> {
+  const atSignal = redisStopRequest(plan).then((cause) => {
+    const directive = cause === "SIGINT" ? "shutdown-on-sigint" : "shutdown-on-sigterm";
+    return { cause, wish: wishIn(plan.parameters.get(directive)) };
+  });
+  const { cause, wish } = await Promise.race([
+    atSignal,
+    shutdown.then((wish) => ({ cause: "SHUTDOWN", wish })),
+  ]);
+  stderrLog(plan.config.logLevel, "server")("info", "shutting down", { cause });
+  return wish;
+}
+
 function serverOf(
   plan: ServerContext,
   machine: Machine,
   users: DeclaredUsers,
   port: RedisPort,
   monitor: Monitor,
-  progress: LoadProgress,
+  files: RedisFiles,
 ): Server<ServerWorld> {
   const { config, directory, credentials, conf, places } = plan;
   return new Server<ServerWorld>({
@@ -142,7 +162,7 @@ function serverOf(
     port,
     monitor,
     archiverOf: (world) => archiverOf(config, world, directory),
-    sources: sourcesOf(plan, machine, progress),
+    sources: sourcesOf(plan, machine, files),
     upstream: upstreamOf(plan),
   });
 }
@@ -165,13 +185,11 @@ function monitorOf(plan: ServerContext, monitored: Monitored[], cluster: () => r
   };
 }
 
-function sourcesOf(plan: ServerContext, { isAlone }: Machine, progress: LoadProgress): Sources {
+function sourcesOf(plan: ServerContext, { isAlone }: Machine, files: RedisFiles): Sources {
   return {
     checkFounding: namesArchive(plan) ? () => checkFounding(plan) : undefined,
-    pendingFile() {
-      const data = pendingRedisData(plan, isAlone);
-      return data && { path: data.path, load: (parts) => loadRedisData(plan, data, parts, progress) };
-    },
+    pendingFile: () => files.pendingFile(isAlone),
+    supersedeFiles: (parts) => files.supersede(parts),
     finishRestore: async (...what) => (await import("./restore.ts")).finishRestore(plan, ...what),
   };
 }
@@ -200,9 +218,8 @@ function announceReady(plan: ServerContext, port: RedisPort, nodeAddress: Addres
 /** What the commands of the Redis port use of the rest of the process. */
 interface ProcessParts {
   readonly node: () => DataNode;
-  readonly progress: LoadProgress;
-  readonly dumpFile: OwnDumpFile | undefined;
-  readonly shutdown: () => void;
+  readonly files: RedisFiles;
+  readonly shutdown: (wish: SaveWish) => void;
 }
 
 function redisPortOf(
@@ -211,7 +228,7 @@ function redisPortOf(
   users: UserFiles,
   parts: ProcessParts,
 ): RedisPort {
-  const { node, progress, dumpFile, shutdown } = parts;
+  const { node, files: { progress, dumpFile }, shutdown } = parts;
   const { conf, config, password, credentials, parameters } = plan;
   const { isAlone } = machine;
   const file = confFileIn(plan.args);
@@ -236,6 +253,7 @@ function redisPortOf(
       events: conf["notify-keyspace-events"] ?? (isAlone ? "" : undefined),
       process: {
         dumpFile,
+        changedRows: () => node().changedRows,
         snapshot: (request) => temporarySnapshot(request, plan.directory),
         checkpoint: () => node().storage.checkpoint(),
         shutdown,
@@ -245,12 +263,4 @@ function redisPortOf(
       socketsOf: (options, needsLogin) => serverSockets(plan, options, needsLogin),
     },
   });
-}
-
-function dumpFileOf(plan: ServerContext, node: () => DataNode): OwnDumpFile | undefined {
-  const path = pathOf(plan, "dbfilename");
-  const connect = () => connectTo(plan, node().address);
-  return path === undefined
-    ? undefined
-    : new OwnDumpFile(path, connect, () => noteKnown(plan.directory, path));
 }

@@ -17,7 +17,7 @@ import type { Presence } from "./flow/presence.ts";
 import type { WaitReason } from "./wait_reason.ts";
 import type { Sentinel } from "./topology/sentinel.ts";
 import type { ShardMap } from "./topology/shards.ts";
-import type { DumpFile, SnapshotRequest } from "./snapshots.ts";
+import type { DumpFile, SaveWish, SnapshotRequest } from "./snapshots.ts";
 import type { Stats } from "./diagnosis/stats.ts";
 import type { Window } from "./flow/window.ts";
 import type { Args } from "../keyspace/protocol/args.ts";
@@ -201,12 +201,14 @@ export interface ProcessFacts {
   readonly confFile?: ConfFile | undefined;
   readonly aclFile?: AclFile | undefined;
   readonly dumpFile?: DumpFile | undefined;
+  /** Returns how many rows the node of `kv server` has changed, or undefined while it lacks a slot. */
+  readonly changedRows?: () => number | undefined;
   /** Writes an RDB file that has no name. The caller closes it. */
   readonly snapshot?: (request: SnapshotRequest) => Promise<DiskFile>;
   /** Has the node of `kv server` take a checkpoint. */
   readonly checkpoint?: () => Promise<void>;
   /** Begins to stop the process. It is undefined if no client may do that. */
-  readonly shutdown?: () => void;
+  readonly shutdown?: (wish: SaveWish) => void;
   /** Further fields for INFO's section `server`. */
   readonly about?: Readonly<Record<string, string>>;
   /** The memory of the machine or container. */

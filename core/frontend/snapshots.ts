@@ -11,6 +11,9 @@ export interface SnapshotRequest {
   readonly signal?: AbortSignal;
 }
 
+/** Whether a stop saves the RDB file. By default it does if there are save points. */
+export type SaveWish = "default" | "save" | "nosave";
+
 /** The file that SAVE writes. */
 export interface DumpFile {
   /** The Unix time at which kv wrote the file. It is 0 if the file is missing, or another server has written it. */
@@ -21,5 +24,5 @@ export interface DumpFile {
    * Replaces the file atomically and durably. Calls must not overlap. If another server had written the old file, it
    * resolves with the path at which that is kept.
    */
-  save(warn: SnapshotRequest["warn"]): Promise<string | undefined>;
+  save(warn: SnapshotRequest["warn"], signal: AbortSignal): Promise<string | undefined>;
 }

@@ -238,6 +238,12 @@ export class DataNode {
     return this.#hasLeft;
   }
 
+  /** How many rows of users' data the node has changed, or undefined unless it is in sync with every slot. */
+  get changedRows(): number | undefined {
+    const hasAll = this.#rings.ring?.slots.every(({ isr }) => isr.some(({ id }) => id === this.self.id));
+    return hasAll ? this.#opened?.engine.changedRows : undefined;
+  }
+
   /** Whether the node serves every slot of the cluster. */
   get ownsAll(): boolean {
     const owners = this.#opened?.ownership.owners;

@@ -80,7 +80,9 @@ export interface Monitor {
 /** Where a new cluster gets its data from. */
 export interface Sources extends Pick<FoundingOptions, "checkFounding"> {
   /** The file of Redis that must be loaded before any client is served. @throws KvError `refused` */
-  pendingFile(): PendingFile | undefined;
+  pendingFile(): Promise<PendingFile | undefined>;
+  /** Is called when the cluster has its data, just before the writes of clients make the files of Redis stale. */
+  supersedeFiles(parts: ServerParts): Promise<void>;
   /** Resolves when the cluster has loaded the archive that its ring names. */
   finishRestore(parts: ServerParts, users: DeclaredUsers, signal: AbortSignal): Promise<void>;
 }
@@ -120,7 +122,7 @@ export class Server<W extends World> {
   async #start(): Promise<ServerParts> {
     const { directory, disk, machine: { isAlone }, port, sources, connect, tell } = this.options;
     new MemberFiles(disk, directory).checkNotDrained();
-    const file = sources?.pendingFile();
+    const file = sources && await sources.pendingFile();
     if (file !== undefined) await port.listen();
     else if (!isAlone || disk.exists(this.#nodeDirectory)) port.listenSoon();
     const world = { ...await this.options.worldOf("node"), isAlone };
@@ -134,6 +136,7 @@ export class Server<W extends World> {
       connect: (loader) => connect(node.address, loader),
     };
     await this.#fill(parts, file);
+    if (sources !== undefined) await sources.supersedeFiles(parts);
     this.#started.add(() => port.close());
     await port.openBeside(node.address, world);
     return parts;

@@ -228,6 +228,11 @@ export class Engine {
     }
   }
 
+  /** See `Entries.changedRows`. */
+  get changedRows(): number {
+    return this.recovered.entries.changedRows;
+  }
+
   get observers(): Observers {
     return this.recovered.entries.observers;
   }

@@ -134,10 +134,12 @@ Deno.test(
     );
     await server.process.errorLine(/last 36 bytes .* left out/);
     await assertEqualTo(source.url);
-    assert(cut.equals(Deno.readFileSync(last)));
+    const kept = `${logs}.before-kv`;
+    const keptLast = last.replace(logs, kept);
+    assert(cut.equals(Deno.readFileSync(keptLast)));
     assertEquals(await server.ask("FCALL early 0", "INCR ours"), ":7 :1");
-    assertResult(await kv("import", logs, "--replace"), 2, /cut off.*--skip/);
-    assertResult(await kv("import", last), 2, /only a part/);
+    assertResult(await kv("import", kept, "--replace"), 2, /cut off.*--skip/);
+    assertResult(await kv("import", keptLast), 2, /only a part/);
     assertEquals(await server.ask("INCR ours"), ":2");
     Deno.writeFileSync(`${source.path}/one.aof`, Buffer.concat(parts));
     assertResult(await kv("import", `${source.path}/one.aof`, "--replace"), 0, /commands replayed/);
@@ -168,7 +170,7 @@ Deno.test(
 
     const { server, kv } = await startTarget(stack, ...flags.split(" "), "--dir", source.path);
     assertEquals(await server.ask("KEYS *"), "*1 $5 after");
-    const again = ["import", `${source.path}/appendonlydir`, "--replace"];
+    const again = ["import", `${source.path}/appendonlydir.before-kv`, "--replace"];
     const refused = await kv(...again);
     assertResult(refused, 2, /--source-conf/);
     assert(!/wipe/i.test(refused.err), refused.err);

@@ -25,6 +25,7 @@ serverTest(
       "\ufeff# ours",
       "Port 1",
       "save 60 1",
+      "hz 20",
       "daemonize yes",
       "logfile kv.log",
       "unixsocket kv.sock",
@@ -45,7 +46,7 @@ serverTest(
       http,
     ]);
     assertEquals(await server.process.ready("redis"), `127.0.0.1:${port}`);
-    await server.process.errorLine(/^needless in kv.*: save$/);
+    await server.process.errorLine(/^needless in kv.*: hz$/);
     await server.process.errorLine(/has one replica/);
     assertMatch(
       await server.ask("GET a", 'AUTH "pä ss"', "SET a 7", "CONFIG GET notify-keyspace-events"),
@@ -166,38 +167,6 @@ serverTest("it goes into the background, and SHUTDOWN ends it", async (dir, port
   }
   await eventually("it ends", () => !existsSync(`${dir}/kv.pid`));
 });
-
-serverTest(
-  "it loads Redis' dump.rdb once, keeps it at SAVE, and names a later one",
-  async (dir, port, flags) => {
-    const path = `${dir}/dump.rdb`;
-    const runRedis = async (command: string, reply: string) => {
-      await using redis = new KvProcess([...flags, "--save", ""], { program: "redis-server" });
-      await redis.line(/Ready to accept/);
-      assertEquals(await redisReplies(`127.0.0.1:${port}`, command, "SAVE"), `${reply} +OK`);
-      return Deno.readFileSync(path);
-    };
-    /** Returns what the server has printed. */
-    const runServer = async (commands: string[], replies: string) => {
-      await using server = new ServerMachine(flags);
-      assertEquals(await server.ask(...commands), replies);
-      await server.stop();
-      return server.process.err;
-    };
-    const isKnown = /dump.rdb is not loaded: the data in .* are at least as new/;
-    const first = await runRedis("RPUSH jobs a b c", ":3");
-    assertNotMatch(await runServer(["LPOP jobs"], "$1 a"), /is not loaded/);
-    assertEquals(Deno.readFileSync(path), first);
-    assertMatch(await runServer(["LPOP jobs", "SAVE", "SAVE"], "$1 b +OK +OK"), isKnown);
-    assertMatch(await runServer(["LLEN jobs"], ":1"), isKnown);
-
-    const second = await runRedis("RPUSH jobs d", ":2");
-    const said = await runServer(["LLEN jobs", "SAVE"], ":1 +OK");
-    assertMatch(said, /warning: .*dump.rdb is not loaded, and may have data that kv lacks/);
-    assertEquals(Deno.readFileSync(`${path}.before-kv`), first);
-    assertEquals(Deno.readFileSync(`${path}.before-kv.2`), second);
-  },
-);
 
 serverTest(
   "SHUTDOWN ends a load, which then begins again, and a subscriber stays",

@@ -175,10 +175,7 @@ const SILENT_ARCHIVER: Fields = {
   kv_archive_trouble: "the active master does not answer",
 };
 
-/**
- * Returns the fields of INFO's section `persistence`. Every acknowledged write is on disk, so nothing counts as
- * unsaved.
- */
+/** Returns the fields of INFO's section `persistence`. */
 async function persistenceFields(session: ClientSession, usage: Usage): Promise<Fields> {
   const { loading } = session.server;
   return {

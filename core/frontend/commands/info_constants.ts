@@ -17,7 +17,7 @@ const ZEROS: Readonly<Record<string, string>> = {
     lazyfree_pending_objects lazyfreed_objects`,
   Persistence:
     `async_loading current_cow_peak current_cow_size current_cow_size_age current_save_keys_processed
-    current_save_keys_total rdb_changes_since_last_save rdb_last_cow_size rdb_last_load_keys_expired
+    current_save_keys_total rdb_last_cow_size rdb_last_load_keys_expired
     rdb_last_load_keys_loaded aof_rewrite_scheduled aof_last_cow_size module_fork_in_progress
     module_fork_last_cow_size aof_current_size aof_base_size aof_pending_rewrite aof_buffer_length
     aof_rewrite_buffer_length aof_pending_bio_fsync aof_delayed_fsync`,

@@ -3,7 +3,8 @@
 import { replicaCount } from "./replicas.ts";
 import { FAILOVER_COMMAND } from "./failover.ts";
 import { REWRITE_COMMAND } from "./rewrite.ts";
-import { save } from "./save.ts";
+import { wishIn } from "../saving/save_points.ts";
+import { save } from "../saving/saves.ts";
 import { NO_REPLICAS } from "./sync.ts";
 import { always, verbatim, withSubcommands } from "./subcommands.ts";
 import { isVouchedFor } from "../loading/rules.ts";
@@ -87,13 +88,16 @@ async function shutdown(session: ClientSession, args: Args): Promise<Encoded> {
     throw new CommandError("ERR a client cannot stop kv: send SIGTERM to the process");
   }
   if (options.includes("abort")) throw new CommandError("ERR No shutdown in progress.");
+  const wish = wishIn(options.join(" "));
   try {
     // As in Redis, a part of the data must not replace the file that is being loaded.
-    if (options.includes("save") && session.server.loading === undefined) await save(session);
+    if (wish === "save" && session.server.loading === undefined) {
+      await save(session.server, { shard: session.shard });
+    }
   } catch (error) {
     if (!options.includes("force")) throw error;
   }
-  shutdown();
+  shutdown(wish);
   session.link.quit();
   return new Encoded(NO_BYTES);
 }

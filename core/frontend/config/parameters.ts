@@ -75,12 +75,6 @@ export interface Parameter<T = unknown> {
 const MIB = 2 ** 20;
 const USE_TASKSET = "start kv with taskset";
 const RESERVE_FILTERS = "create such filters with BF.RESERVE";
-const ONLY_ON_SAVE =
-  "kv writes an RDB file only at SAVE and BGSAVE, so a job that copies the file must send one first";
-
-function savesAtShutdown(flags: string): string | undefined {
-  return /\bsave\b/i.test(flags) ? ONLY_ON_SAVE : undefined;
-}
 
 /** All parameters, by name. The defaults are those of Redis, unless another value describes kv better. */
 export const PARAMETERS = {
@@ -183,7 +177,7 @@ export const PARAMETERS = {
   "bf-initial-size": { value: anything("100"), scope: "ignored", advice: RESERVE_FILTERS },
   "bf-expansion-factor": { value: anything("2"), scope: "ignored", advice: RESERVE_FILTERS },
 
-  // Files. `appendonly` only chooses which of Redis' files a new server loads.
+  // Files. `appendonly` only says which of Redis' files counts, and whether the log's name finds the store.
   "dir": { value: DIRECTORY, scope: "start" },
   "dbfilename": { value: text("dump.rdb"), scope: "start" },
   "appendfilename": { value: text("appendonly.aof"), scope: "start" },
@@ -192,13 +186,9 @@ export const PARAMETERS = {
   "aof-load-corrupt-tail-max-size": { value: anything("0"), scope: "ignored" },
   "appendonly": { value: yesOrNo("no"), scope: "fixed", fact: "yes" },
   "appendfsync": { value: anything("everysec"), scope: "fixed", fact: "always" },
-  "save": {
-    value: SAVE_POINTS,
-    scope: "no-effect",
-    caveat: (points: readonly string[]) => points.length > 0 ? ONLY_ON_SAVE : undefined,
-  },
-  "shutdown-on-sigint": { value: anything("default"), scope: "no-effect", caveat: savesAtShutdown },
-  "shutdown-on-sigterm": { value: anything("default"), scope: "no-effect", caveat: savesAtShutdown },
+  "save": { value: SAVE_POINTS, scope: "front-end" },
+  "shutdown-on-sigint": { value: anything("default"), scope: "front-end" },
+  "shutdown-on-sigterm": { value: anything("default"), scope: "front-end" },
 
   // Replicas, and following a Redis.
   "replicaof": { value: SOURCE, scope: "start", alias: "slaveof" },

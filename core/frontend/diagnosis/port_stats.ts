@@ -29,6 +29,8 @@ export class CommandStats {
   /** The number of calls by clients, as opposed to scripts. */
   calls = 0;
   scriptCalls = 0;
+  /** The words behind the first key in the calls by clients, and at least 1 for each call. */
+  items = 0;
   totalMs = 0;
   /** The number of calls that were refused before they ran. They are not part of `calls`. */
   rejected = 0;
@@ -42,6 +44,7 @@ export class CommandStats {
   merge(other: CommandStats): void {
     this.calls += other.calls;
     this.scriptCalls += other.scriptCalls;
+    this.items += other.items;
     this.totalMs += other.totalMs;
     this.rejected += other.rejected;
     this.failed += other.failed;
@@ -101,6 +104,7 @@ export class PortStats {
     const stats = this.of(command, args);
     this.calls += times;
     stats.calls += times;
+    stats.items += times * Math.max(1, args.length - 2);
     return stats;
   }
 

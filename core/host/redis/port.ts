@@ -93,7 +93,7 @@ interface ServerPort extends Pick<PortSettings, "events"> {
   readonly credentials: Credentials;
   readonly process: Pick<
     ProcessFacts,
-    "aclFile" | "checkpoint" | "confFile" | "dumpFile" | "snapshot" | "shutdown"
+    "aclFile" | "changedRows" | "checkpoint" | "confFile" | "dumpFile" | "snapshot" | "shutdown"
   >;
   /** The logins that the server's own files declare. */
   readonly declared: EarlyLogins;
@@ -292,6 +292,11 @@ export class RedisPort {
   get #sentinelAddress(): Address | undefined {
     const port = this.options.sentinelPort;
     return port ? joinAddress({ ...splitAddress(this.address), port }) : undefined;
+  }
+
+  /** The front end, once it has begun to serve clients. It stays after the port has closed. */
+  get frontEnd(): FrontEnd | undefined {
+    return this.#listening;
   }
 
   get isOpen(): boolean {

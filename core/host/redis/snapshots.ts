@@ -2,9 +2,10 @@
 
 import { basename, dirname } from "node:path";
 import { ifExists } from "../if_exists.ts";
+import { keptPathOf } from "./kept_files.ts";
 import { KeyList } from "../../bulk/key_list.ts";
 import { isWrittenByKv, OWN_START_BYTES, RDB_SIGNATURE } from "../../bulk/redis_files.ts";
-import { ScratchFile } from "../../bulk/scratch_file.ts";
+import { type Extent, ScratchFile } from "../../bulk/scratch_file.ts";
 import type { Client } from "../../client/api.ts";
 import type { DumpFile, SnapshotRequest } from "../../frontend/snapshots.ts";
 import { readBinary } from "../../platform/bytes.ts";
@@ -12,30 +13,64 @@ import { loadModule } from "../../platform/descriptors.ts";
 import { openNameless, systemDisk } from "../../platform/disk.ts";
 import { KvError, quietly } from "../../platform/errors.ts";
 import type { DiskFile } from "../../platform/ports.ts";
+import { size as sizeText } from "../../platform/quantities.ts";
+import { newSha256 } from "../../platform/sha256.ts";
 import { systemClock } from "../../platform/system.ts";
 import { TidyPacer } from "../../platform/memory/system.ts";
 
 /** The longest slice of a snapshot's work, and so the longest that commands wait for it. */
 const SLICE_MS = 2;
-/**
- * The suffix under which an RDB file of Redis is kept when kv replaces it. It does not end in `.rdb`, so that a job
- * that copies `*.rdb` takes no stale data.
- */
-const KEPT_SUFFIX = ".before-kv";
+/** A save reads the free disk space again after it has written this much. */
+const MEASURED_BYTES = 1 << 20;
+
+/** Is told of each write before it happens, and may refuse it by throwing. */
+type Admit = (bytes: number) => void;
+
+/** Returns a check that keeps `keptBytes` of the directory's disk free. */
+function keepingFree(directory: string, keptBytes: number): Admit {
+  let allowedBytes = 0;
+  return (bytes) => {
+    allowedBytes -= bytes;
+    if (allowedBytes >= 0) return;
+    allowedBytes = Math.min(MEASURED_BYTES, systemDisk.freeBytes(directory) - keptBytes - bytes);
+    if (allowedBytes >= 0) return;
+    throw new KvError(
+      "disk-full",
+      `it would leave less than ${
+        sizeText(keptBytes)
+      } free in ${directory}, which kv needs for its writes. ` +
+        'Free some space, or set save "" and run kv export --format rdb elsewhere',
+    );
+  };
+}
+
+class AdmittedScratch extends ScratchFile {
+  constructor(directory: string | undefined, private readonly admit: Admit) {
+    super(() => openNameless(directory));
+  }
+
+  override append(bytes: Uint8Array): Extent {
+    this.admit(bytes.length);
+    return super.append(bytes);
+  }
+}
 
 /**
  * Writes a snapshot of the cluster into `file`, in RDB format. Temporary files go into `directory`, by default $TMPDIR.
+ * Resolves with the SHA-256 of the file.
  */
 async function writeInto(
   file: DiskFile,
   { client, signal, hasKey, warn }: SnapshotRequest,
   directory?: string,
-): Promise<void> {
+  admit: Admit = () => {},
+): Promise<string> {
   const { writeRdb } = await loadModule(() => import("../../bulk/rdb/snapshot.ts"));
-  using scratch = new ScratchFile(() => openNameless(directory));
+  using scratch = new AdmittedScratch(directory, admit);
   const refuse = (problem: string) => {
     throw new KvError("refused", `${problem}. kv export --format rdb saves what it can`);
   };
+  const hash = newSha256();
   let size = 0;
   await writeRdb({
     client,
@@ -45,10 +80,13 @@ async function writeInto(
     warn,
     isWanted: ({ key }) => hasKey(key),
     out(bytes) {
+      admit(bytes.length);
       file.write(bytes, size);
+      hash.update(bytes);
       size += bytes.length;
     },
   });
+  return hash.digest("hex");
 }
 
 /**
@@ -66,22 +104,23 @@ export async function temporarySnapshot(request: SnapshotRequest, directory?: st
   }
 }
 
+export interface DumpFileParts {
+  /** Loads the client, and opens it with the server's own rights. */
+  readonly connect: () => Promise<Client>;
+  /** The disk space that a save must leave free. */
+  readonly keptBytes: number;
+  /** Durably records that a file with this SHA-256 is about to take the place. */
+  readonly replacing: (digest: string) => Promise<void>;
+  /** Records that it has done so, and forgets the former file. */
+  readonly replaced: (digest: string) => Promise<void>;
+}
+
 /**
  * The RDB file that `dbfilename` names. If a Redis has written the present file, a save keeps that beside the new one,
  * as the way back.
  */
 export class OwnDumpFile implements DumpFile {
-  /**
-   * Describes the dump file at `path`.
-   *
-   * @param connect loads the client, and opens it with the server's own rights
-   * @param saved is called after each save
-   */
-  constructor(
-    private readonly path: string,
-    private readonly connect: () => Promise<Client>,
-    private readonly saved: () => void,
-  ) {}
+  constructor(private readonly path: string, private readonly parts: DumpFileParts) {}
 
   get savedMs(): number {
     return quietly(() => isWrittenByKv(this.#start()) && Deno.statSync(this.path).mtime?.getTime()) || 0;
@@ -95,23 +134,36 @@ export class OwnDumpFile implements DumpFile {
     );
   }
 
-  async save(warn: SnapshotRequest["warn"]): Promise<string | undefined> {
+  async save(warn: SnapshotRequest["warn"], signal: AbortSignal): Promise<string | undefined> {
+    try {
+      const digest = await this.#writeTemporary(warn, signal);
+      await this.parts.replacing(digest);
+      signal.throwIfAborted();
+      this.check();
+      const keptAt = this.#isAbsent || isWrittenByKv(this.#start()) ? undefined : await this.#keep();
+      await systemDisk.rename(this.#temporary, this.path);
+      await systemDisk.syncDirectory(dirname(this.path));
+      // If this fails, the next start forgets the former file.
+      await this.parts.replaced(digest).catch(() => {});
+      return keptAt;
+    } catch (error) {
+      await Deno.remove(this.#temporary).catch(() => {});
+      throw error;
+    }
+  }
+
+  /** Writes the new file durably, under its temporary name. Resolves with its SHA-256. */
+  async #writeTemporary(warn: SnapshotRequest["warn"], signal: AbortSignal): Promise<string> {
+    const { connect, keptBytes } = this.parts;
     const directory = dirname(this.path);
-    const temporary = this.#temporary;
     using stack = new DisposableStack();
-    const client = stack.adopt(await loadModule(this.connect), (client) => client.close());
-    const file = stack.adopt(systemDisk.open(temporary, "if-missing", 0o640), (file) => file.close());
-    stack.defer(() => quietly(() => systemDisk.remove(temporary)));
+    const client = stack.adopt(await loadModule(connect), (client) => client.close());
+    const file = stack.adopt(systemDisk.open(this.#temporary, "if-missing", 0o640), (file) => file.close());
     file.truncate(0);
-    await writeInto(file, { client, hasKey: () => true, warn }, directory);
+    const request = { client, hasKey: () => true, warn, signal };
+    const digest = await writeInto(file, request, directory, keepingFree(directory, keptBytes));
     await file.sync();
-    this.check();
-    const keptAt = this.#isAbsent || isWrittenByKv(this.#start()) ? undefined : await this.#keep();
-    await systemDisk.rename(temporary, this.path);
-    await systemDisk.syncDirectory(directory);
-    // If this fails, the next start at worst warns of the file without need.
-    quietly(this.saved);
-    return keptAt;
+    return digest;
   }
 
   /** Removes the file of a save that a stop or a crash has cut short. */
@@ -128,8 +180,7 @@ export class OwnDumpFile implements DumpFile {
    * first name throughout.
    */
   async #keep(): Promise<string> {
-    let keptAt = this.path + KEPT_SUFFIX;
-    for (let number = 2; systemDisk.exists(keptAt); number++) keptAt = `${this.path}${KEPT_SUFFIX}.${number}`;
+    const keptAt = keptPathOf(this.path);
     // Some file systems have no hard links, and Linux refuses one to another user's file.
     await Deno.link(this.path, keptAt).catch(() => systemDisk.rename(this.path, keptAt));
     await systemDisk.syncDirectory(dirname(this.path));

@@ -5,7 +5,13 @@ import { valuesOf, withModuleArguments } from "../conf/conf.ts";
 import { type Directive, directivesInFile, lineOfWords } from "../conf/syntax.ts";
 import type { UserFiles } from "./user_files.ts";
 import { ifExists } from "../if_exists.ts";
-import { type Conf, PARAMETER_NAMES, parameterOf, SPELLINGS } from "../../frontend/config/parameters.ts";
+import {
+  type Conf,
+  PARAMETER_NAMES,
+  type ParameterName,
+  parameterOf,
+  SPELLINGS,
+} from "../../frontend/config/parameters.ts";
 import type { ConfFile } from "../../frontend/session.ts";
 import { binaryFromText, bytesFromBinary } from "../../platform/bytes.ts";
 import { systemDisk } from "../../platform/disk.ts";
@@ -75,14 +81,19 @@ const REWRITTEN = PARAMETER_NAMES.filter((name) =>
   !["daemonize", "rename-command", "loadmodule"].includes(name)
 );
 
+/**
+ * The parameters whose line has an effect even with the default value. One overrides the dialect of GLIDE's connections,
+ * and the other Redis' default save points.
+ */
+const MEANT_AT_DEFAULT: readonly ParameterName[] = ["search-default-dialect", "save"];
+
 function parameterEdits(directives: readonly Directive[], values: Partial<Conf>): Edit[] {
   const inFile = valuesOf(withModuleArguments(directives)).given;
   const byName = Map.groupBy(directives, ({ name }) => SPELLINGS.get(name));
   return REWRITTEN.flatMap((name) => {
     const kind = parameterOf(name).value;
     const value = values[name] ?? kind.default;
-    // This one has an effect even at its default, where it overrides the dialect of GLIDE's connections.
-    const isMissing = name === "search-default-dialect" && name in values && !(name in inFile);
+    const isMissing = MEANT_AT_DEFAULT.includes(name) && name in values && !(name in inFile);
     if (!isMissing && kind.text(value) === kind.text(inFile[name] ?? kind.default)) return [];
     const old = byName.get(name) ?? [];
     const isIncluded = old.some(({ line }) => line === undefined);

@@ -1,49 +1,137 @@
-/** A store's record of the files of Redis that it has loaded or written. */
+/** A store's record of the files of Redis that it has loaded or written. It knows them by their content. */
 
 import { basename } from "node:path";
 import { bytesFromText } from "../../platform/bytes.ts";
 import { systemDisk } from "../../platform/disk.ts";
 import { quietly } from "../../platform/errors.ts";
-import { readWhole, replaceFileNow } from "../../platform/replace_file.ts";
+import { readWhole, replaceFile } from "../../platform/replace_file.ts";
+import { Serial } from "../../platform/serial.ts";
+import { newSha256 } from "../../platform/sha256.ts";
 
 /**
- * The name of a store's list of the files that kv has loaded or written. Each line has a file's size and modification
- * time, a space, and its name.
+ * The name of the record in a store. Each line has a stamp, a space, and a file's name as JSON. The stamp is a SHA-256,
+ * or {@link ORIGIN}. Release 0.9 wrote `SIZE@MTIME` instead, for each file of a directory, separated by commas.
  */
 const RECORD = "known-files";
+/** The stamp of the file of Redis with which the store has begun. */
+const ORIGIN = "origin";
 
-/**
- * Records that kv has loaded or written the present content of `path`: an RDB file, or the file or directory of an
- * append-only log. The record is kept in kv's data directory, `directory`.
- */
-export function noteKnown(directory: string, path: string): void {
-  const name = JSON.stringify(basename(path));
-  const others = recordOf(directory).filter((line) => !line.endsWith(` ${name}`));
-  const text = [...others, lineOf(path)].join("\n");
-  replaceFileNow(systemDisk, directory, RECORD, bytesFromText(`${text}\n`));
+/** An RDB file, or an append-only log. */
+export interface RedisFile {
+  /** The file, or the directory of a log of several files. */
+  readonly path: string;
+  /** The files that have the content, sorted. */
+  readonly parts: readonly string[];
 }
 
-/** Whether the file is as it was when the store loaded or wrote it. */
-export function isKnown(directory: string, path: string): boolean {
-  return recordOf(directory).includes(lineOf(path));
+interface Entry {
+  readonly stamp: string;
+  readonly name: string;
 }
 
-/** The names of the files that the store in this directory has loaded or written. */
-export function knownNames(directory: string): string[] {
-  return recordOf(directory).flatMap((line) =>
-    quietly(() => String(JSON.parse(line.slice(line.indexOf(" "))))) ?? []
-  );
+export function singleFile(path: string): RedisFile {
+  return { path, parts: [path] };
+}
+
+/** The record in the store `directory`. Its changes take turns. */
+export class KnownFiles {
+  readonly #changes = new Serial();
+
+  constructor(private readonly directory: string) {}
+
+  /** The names of the files that the store has loaded or written. */
+  get names(): string[] {
+    return this.#read().map(({ name }) => name);
+  }
+
+  /** The names of those that release 0.9 or an earlier one has recorded. */
+  get earlyNames(): string[] {
+    return this.#read().filter(({ stamp }) => stamp.includes("@")).map(({ name }) => name);
+  }
+
+  /** Whether the store has begun with a file of Redis. */
+  get hasOrigin(): boolean {
+    return this.#read().some(({ stamp }) => stamp === ORIGIN);
+  }
+
+  /** Whether the file has a content that the store has loaded or written. If so, it forgets the file's other contents. */
+  async recognizes({ path, parts }: RedisFile): Promise<boolean> {
+    const stamps = this.#read().filter(isContentOf(path)).flatMap(({ stamp }) => stamp.split(","));
+    if (stamps.length === 0) return false;
+    const digest = await digestOf(parts).catch(() => undefined);
+    const hasEarlyStamps = parts.every((part) =>
+      statsOf(part).some(({ size, mtime }) => stamps.includes(`${size}@${mtime?.getTime()}`))
+    );
+    if (digest === undefined) return hasEarlyStamps;
+    if (!hasEarlyStamps && !stamps.includes(digest)) return false;
+    // A server must start with a full disk too.
+    if (stamps.some((stamp) => stamp !== digest)) await this.keepOnly(path, digest).catch(() => {});
+    return true;
+  }
+
+  /** Records the present content of a file with which the store begins. */
+  async beginWith({ path, parts }: RedisFile): Promise<void> {
+    await this.noteOrigin(path);
+    await this.keepOnly(path, await digestOf(parts));
+  }
+
+  async noteOrigin(path: string): Promise<void> {
+    if (!this.hasOrigin) await this.add(path, ORIGIN);
+  }
+
+  /** Records a further content of the file. */
+  add(path: string, stamp: string): Promise<void> {
+    return this.#change((entries) => [...entries, { stamp, name: basename(path) }]);
+  }
+
+  /** Records the only content of the file. */
+  keepOnly(path: string, digest: string): Promise<void> {
+    return this.#change((entries) => [...without(entries, path), { stamp: digest, name: basename(path) }]);
+  }
+
+  /** Forgets a file that is gone, so that a copy of it counts as a restore. */
+  forget(path: string): Promise<void> {
+    return this.#change((entries) => without(entries, path));
+  }
+
+  #read(): Entry[] {
+    const text = new TextDecoder().decode(readWhole(systemDisk, `${this.directory}/${RECORD}`));
+    return text.split("\n").flatMap((line) => {
+      const space = line.indexOf(" ");
+      return quietly(() => ({ stamp: line.slice(0, space), name: String(JSON.parse(line.slice(space))) })) ??
+        [];
+    });
+  }
+
+  #change(changed: (entries: Entry[]) => Entry[]): Promise<void> {
+    return this.#changes.run(() => this.#write(changed(this.#read())));
+  }
+
+  #write(entries: readonly Entry[]): Promise<void> {
+    const lines = new Set(entries.map(({ stamp, name }) => `${stamp} ${JSON.stringify(name)}\n`));
+    return replaceFile(systemDisk, this.directory, RECORD, [bytesFromText([...lines].join(""))]);
+  }
+}
+
+function isContentOf(path: string): (entry: Entry) => boolean {
+  return ({ stamp, name }) => stamp !== ORIGIN && name === basename(path);
+}
+
+function without(entries: readonly Entry[], path: string): Entry[] {
+  return entries.filter((entry) => !isContentOf(path)(entry));
+}
+
+async function digestOf(paths: readonly string[]): Promise<string> {
+  const hash = newSha256();
+  for (const path of paths) {
+    for await (const chunk of (await Deno.open(path)).readable) hash.update(chunk);
+  }
+  return hash.digest("hex");
 }
 
 /** The size of a file, or of the files in a directory. */
 export function bytesAt(path: string): number {
   return statsOf(path).reduce((sum, { size }) => sum + size, 0);
-}
-
-/** Returns the file's line in the list of known files. The line changes whenever the file is written or replaced. */
-function lineOf(path: string): string {
-  const stamp = statsOf(path).map(({ size, mtime }) => `${size}@${mtime?.getTime()}`).join();
-  return `${stamp} ${JSON.stringify(basename(path))}`;
 }
 
 /** Returns the `stat` results of a file, or of the files in a directory. */
@@ -55,9 +143,4 @@ export function statsOf(path: string): Deno.FileInfo[] {
 export function filesOf(directory: string): string[] {
   const entries = quietly(() => [...Deno.readDirSync(directory)]) ?? [];
   return entries.map(({ name }) => `${directory}/${name}`).sort();
-}
-
-function recordOf(directory: string): string[] {
-  const text = new TextDecoder().decode(readWhole(systemDisk, `${directory}/${RECORD}`));
-  return text.split("\n").filter((line) => line !== "");
 }

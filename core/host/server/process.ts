@@ -15,7 +15,7 @@ import { hideUserData } from "../../platform/user_data.ts";
  * created only if the command line names it, since one that redis.conf names may be a disk that is not mounted.
  */
 export function holdDirectory(plan: Plan): Cancel {
-  const { conf: { dir }, places, directory } = plan;
+  const { conf: { dir }, instance, places, directory } = plan;
   if (places.get("dir") !== COMMAND_LINE && !existsSync(dir)) {
     throw wrongDirective(plan, "dir", `there is no directory ${dir}. Create it, or name another with --dir`);
   }
@@ -30,7 +30,9 @@ export function holdDirectory(plan: Plan): Cancel {
     }
     throw new KvError(
       "refused",
-      `kv server is already running on ${resolve(dir)}. Stop it, or give another --dir or --dbfilename`,
+      `kv server is already running on ${resolve(dir)}. Stop it, or give another --dir or --${
+        instance.usesLog ? "appendfilename" : "dbfilename"
+      }`,
     );
   }
 }

@@ -6,7 +6,7 @@
 import { existsSync } from "@std/fs";
 import { basename, resolve } from "node:path";
 import type { Directive } from "../conf/syntax.ts";
-import { bytesAt, knownNames } from "./known_files.ts";
+import { bytesAt, filesOf, KnownFiles } from "./known_files.ts";
 import { ifExists } from "../if_exists.ts";
 import { type Conf, DEFAULTS } from "../../frontend/config/parameters.ts";
 import { KvError, quietly } from "../../platform/errors.ts";
@@ -60,24 +60,51 @@ function logOf(conf: Conf): string {
 
 /**
  * The path of the instance's store, which may not exist yet. A new one's name depends only on the directives, so
- * instances that start at the same moment do not compete for it.
+ * instances that start at the same moment do not compete for it. A store keeps its name when `dbfilename` changes.
+ *
+ * @throws KvError `refused`
  */
 export function storeOf(dir: string, instance: Instance): string {
   const plain = resolve(dir, STORE_NAME);
   const byDump = `${plain}@${encodeURIComponent(instance.dump)}`;
   const byBoth = `${byDump}+${instance.log.split("/").map(encodeURIComponent).join("+")}`;
   if (existsSync(byBoth)) return byBoth;
-  if (existsSync(byDump) && !hasOtherLog(recordIn(byDump), instance)) return byDump;
+  if (existsSync(byDump) && isSame(recordIn(byDump) ?? instance, instance)) return byDump;
   if (existsSync(plain) && ownsPlainStore(plain, instance)) return plain;
+  const renamed = storeByRecord(dir, instance);
+  if (renamed !== undefined) return renamed;
   const usual = instance.dump === DEFAULTS.dbfilename ? plain : byDump;
   const hasOwnLog = instance.usesLog && instance.log !== logOf(DEFAULTS);
   return hasOwnLog || existsSync(usual) ? byBoth : usual;
 }
 
-function hasOtherLog(owner: Instance | undefined, instance: Instance): boolean {
-  if (owner === undefined) return false;
+function isSame(owner: Instance, instance: Instance): boolean {
   const eitherUsesLog = owner.usesLog || instance.usesLog;
-  return eitherUsesLog && owner.log !== instance.log;
+  return owner.dump === instance.dump && (!eitherUsesLog || owner.log === instance.log);
+}
+
+/**
+ * Finds the instance's store whatever its name. With `appendonly yes`, Redis finds its data by the name of the log alone,
+ * and so does kv.
+ */
+function storeByRecord(dir: string, instance: Instance): string | undefined {
+  const stores = filesOf(resolve(dir)).filter((path) => isStoreName(basename(path)));
+  const ownedBy = (isOwner: (owner: Instance) => boolean) =>
+    stores.filter((store) => {
+      const owner = recordIn(store);
+      return owner !== undefined && isOwner(owner);
+    });
+  const [same] = ownedBy((owner) => isSame(owner, instance));
+  if (same !== undefined || !instance.usesLog) return same;
+  const withLog = ownedBy(({ usesLog, log }) => usesLog && log === instance.log);
+  if (withLog.length < 2) return withLog[0];
+  throw new KvError(
+    "refused",
+    `${
+      withLog.join(" and ")
+    } all belong to the log ${instance.log}. Give the dbfilename of the one to serve, ` +
+      "or another appendfilename for a new store",
+  );
 }
 
 /**
@@ -86,8 +113,8 @@ function hasOtherLog(owner: Instance | undefined, instance: Instance): boolean {
  */
 function ownsPlainStore(store: string, instance: Instance): boolean {
   const owner = recordIn(store);
-  if (owner !== undefined) return owner.dump === instance.dump && !hasOtherLog(owner, instance);
-  const known = knownNames(store);
+  if (owner !== undefined) return isSame(owner, instance);
+  const known = new KnownFiles(store).names;
   if (instance.dump === DEFAULTS.dbfilename || known.includes(basename(instance.dump))) return true;
   const hasContent = (name: string) => bytesAt(resolve(store, "..", name)) > 0;
   const hasOtherDump = known.some((name) => name.endsWith(".rdb") && hasContent(name));

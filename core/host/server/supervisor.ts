@@ -7,7 +7,7 @@ import { Serial } from "../../platform/serial.ts";
 import { environment, systemClock } from "../../platform/system.ts";
 
 /**
- * How often a starting server asks systemd to extend the unit's `TimeoutStartSec`. A start takes as long as its data
+ * How often a server asks systemd to extend the unit's timeout. A start, or a save at a stop, takes as long as its data
  * needs.
  */
 const EXTEND_PERIOD_MS = 2000;
@@ -34,8 +34,18 @@ export class Supervisor {
   }
 
   starting(): void {
+    this.#extend("Loading");
+  }
+
+  /** Keeps systemd waiting for the save before a stop, until {@link stopping}. */
+  saving(): void {
+    this.stopping();
+    this.#extend("Saving");
+  }
+
+  #extend(status: string): void {
     if (this.#socket === undefined) return;
-    const extend = () => this.#send(`STATUS=Loading\nEXTEND_TIMEOUT_USEC=${1000 * EXTENSION_MS}\n`);
+    const extend = () => this.#send(`STATUS=${status}\nEXTEND_TIMEOUT_USEC=${1000 * EXTENSION_MS}\n`);
     extend();
     this.#stopExtending = systemClock.every(EXTEND_PERIOD_MS, extend);
   }

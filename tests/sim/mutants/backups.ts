@@ -40,7 +40,7 @@ const STREAMS = mutantsOf("commands", { test: "tests/unit/bulk/backup_test.ts", 
   ["a restore reads a pipe twice", "backup/file.ts", "this.keepCopy();", "", "it finds no keys"],
 ]);
 
-const DUMPS = mutantsOf("core/host", { test: "tests/e2e/server_test.ts", filter: "keeps it at SAVE" }, [
+const DUMPS = mutantsOf("core/host", { test: "tests/unit/host/redis_files_test.ts", filter: "dump:" }, [
   [
     "SAVE refuses Redis' file",
     "redis/snapshots.ts",
@@ -58,9 +58,34 @@ const DUMPS = mutantsOf("core/host", { test: "tests/e2e/server_test.ts", filter:
   [
     "a newer dump passes for a known one",
     "server/known_files.ts",
-    "recordOf(directory).includes(lineOf(path))",
-    "true",
-    "its keys are missing without a word",
+    "!hasEarlyStamps && !stamps.includes(digest)",
+    "false",
+    "a restore is ignored",
+  ],
+  [
+    "a save is recorded only after its rename",
+    "redis/snapshots.ts",
+    "await this.parts.replacing(digest);",
+    "",
+    "a crash makes kv refuse its own file",
+  ],
+  [
+    "a save may fill the disk",
+    "redis/snapshots.ts",
+    "keepingFree(directory, keptBytes))",
+    "undefined)",
+    "writes are refused",
+  ],
+]);
+
+const SAVE_POINTS = mutantsOf("core/frontend/saving", { test: "tests/unit/frontend/save_points_test.ts" }, [
+  ["save points have no effect", "save_points.ts", "void this.#attempt();", "", "a job copies stale data"],
+  [
+    "saves are not paced",
+    "save_points.ts",
+    "REST_FACTOR = 9",
+    "REST_FACTOR = 0",
+    "a large server saves all the time",
   ],
 ]);
 
@@ -91,4 +116,11 @@ const EXPORTS = [
   ]]),
 ];
 
-export const BACKUP_MUTANTS: readonly Mutant[] = [...EXPORTS, ...TTLS, ...CUTS, ...STREAMS, ...DUMPS];
+export const BACKUP_MUTANTS: readonly Mutant[] = [
+  ...EXPORTS,
+  ...TTLS,
+  ...CUTS,
+  ...STREAMS,
+  ...DUMPS,
+  ...SAVE_POINTS,
+];

@@ -43,7 +43,7 @@ export const SECRET_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core/host/server", { test: "tests/unit/host/store_test.ts" }, [[
     "instances share a store",
     "store.ts",
-    "return owner.dump === instance.dump && !hasOtherLog(owner, instance);",
+    "return isSame(owner, instance);",
     "return true;",
     "one serves the keys of another",
   ], [

@@ -122,7 +122,7 @@ export const SHARD_PORT_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core/frontend", { test: SHARES, filter: "share a save" }, [
     [
       "shares: a late BGSAVE gets the running save's file",
-      "commands/save.ts",
+      "saving/saves.ts",
       "while (served < shards.size)",
       "while (served === 0)",
       "the file lacks writes that were acknowledged before BGSAVE",

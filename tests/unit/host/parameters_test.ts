@@ -171,9 +171,9 @@ Deno.test("parameters: the file and CONFIG SET find the same values wrong", asyn
 });
 
 Deno.test("parameters: a parameter of another version starts with a warning, and a misspelt one does not", async () => {
-  const { remarks } = await read("--list-max-ziplist-entries", "512", "--hz", "fast", "--save");
+  const { remarks } = await read("--list-max-ziplist-entries", "512", "--hz", "fast", "--dynamic-hz", "no");
   assertEquals(remarks, [
-    "needless in kv, which logs and syncs every write: save",
+    "needless in kv, which logs and syncs every write: dynamic-hz",
     "warning: the command line: kv does not know list-max-ziplist-entries, and ignores it",
     "warning: the command line: hz takes an integer of at least 0",
   ]);

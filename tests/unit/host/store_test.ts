@@ -5,7 +5,6 @@ import { basename } from "node:path";
 import { TempDirectory } from "../../e2e/harness/process.ts";
 import { confOf } from "../../../core/host/conf/conf.ts";
 import { readDirectives } from "../../../commands/server/arguments.ts";
-import { noteKnown } from "../../../core/host/server/known_files.ts";
 import type { Plan } from "../../../core/host/server/plan.ts";
 import { instanceOf, storeOf } from "../../../core/host/server/store.ts";
 import { checkSafeguards, claimStore } from "../../../core/host/server/store_claim.ts";
@@ -35,7 +34,7 @@ function releasedStore(dir: string, loaded?: string): void {
   Deno.mkdirSync(`${directory}/node`, { recursive: true });
   if (loaded === undefined) return;
   Deno.writeTextFileSync(`${dir}/${loaded}`, "REDIS");
-  noteKnown(directory, `${dir}/${loaded}`);
+  Deno.writeTextFileSync(`${directory}/known-files`, `5@0 "${loaded}"\n`);
 }
 
 const INSTANCES = [
@@ -69,6 +68,31 @@ Deno.test("store: an instance keeps its own when it turns a file on or off", asy
       assertEquals((await start(dir.path, `${line} ${change}`)).store, store, `${line} ${change}`);
     }
   }
+});
+
+Deno.test("store: with appendonly, the name of the log finds it under a new dbfilename", async () => {
+  for (const before of ["", " --dbfilename a.rdb", " --appendfilename c.aof"]) {
+    await using dir = await TempDirectory.make();
+    const line = `--appendonly yes${before}`;
+    const { store } = await start(dir.path, line);
+    for (const change of ["--dbfilename shop.rdb", "--dbfilename shop.rdb --appendonly no"]) {
+      assertEquals(await start(dir.path, `${line} ${change}`), { store, said: "" }, `${line} ${change}`);
+    }
+    assertNotEquals((await start(dir.path, "--dbfilename a.rdb")).store, store);
+  }
+});
+
+Deno.test("store: two that share the name of a log stay apart, and a third name is refused", async () => {
+  await using dir = await TempDirectory.make();
+  for (const name of ["a.rdb", "b.rdb"]) await start(dir.path, `--dbfilename ${name}`);
+  for (const name of ["a.rdb", "b.rdb"]) {
+    assertEquals((await start(dir.path, `--dbfilename ${name} --appendonly yes`)).store, `kv-server@${name}`);
+  }
+  await assertRejects(
+    () => start(dir.path, "--dbfilename c.rdb --appendonly yes"),
+    Error,
+    "all belong to the log",
+  );
 });
 
 Deno.test("store: a new one names the others, since a file may only have been renamed", async () => {

@@ -1,0 +1,125 @@
+/** Keeps the files of Redis in `dir` from going stale beside a server: saves the RDB file, and retires the log. */
+
+import { basename } from "node:path";
+import type { ServerContext } from "./context.ts";
+import { loadRedisData, pendingRedisData } from "./redis_data.ts";
+import type { Client } from "../../core/client/api.ts";
+import type { LoadProgress } from "../../core/frontend/loading/accounts.ts";
+import { DEFAULT_POINTS, SavePoints } from "../../core/frontend/saving/save_points.ts";
+import type { Server } from "../../core/frontend/session.ts";
+import { KEPT_SUFFIX } from "../../core/host/redis/kept_files.ts";
+import { OwnDumpFile } from "../../core/host/redis/snapshots.ts";
+import { leaveTombstone, presentLog, retireLog, tombstoneOf } from "../../core/host/server/append_log.ts";
+import { KnownFiles } from "../../core/host/server/known_files.ts";
+import { pathOf } from "../../core/host/server/plan.ts";
+import { systemDisk } from "../../core/platform/disk.ts";
+import { messageOf } from "../../core/platform/errors.ts";
+import type { Cancel } from "../../core/platform/ports.ts";
+import type { ServerParts } from "../../core/server/parts.ts";
+import type { PendingFile } from "../../core/server/server.ts";
+
+/** A save leaves this many times `reserveBytes` free, so that writes have room while it runs. */
+const KEPT_RESERVES = 1.5;
+/** How often a server that follows a Redis looks whether it has begun to take writes. */
+const SWITCH_POLL_MS = 100;
+
+export class RedisFiles {
+  readonly dumpFile: OwnDumpFile | undefined;
+  readonly progress: LoadProgress = { totalBytes: 0, share: 0 };
+  /** It is defined once the server serves clients. */
+  savePoints: SavePoints | undefined;
+  readonly #known: KnownFiles;
+  /** Whether this start begins a store with nothing but the keys of the RDB file, if there is one. */
+  #equalsDump = false;
+  /** The node's changed rows when it had the data of the RDB file, if it has had them since this start. */
+  #savedRows: number | undefined;
+  /** Ends the wait for the end of a following. */
+  #stopWaiting: Cancel | undefined;
+
+  /** @param connect opens a client with the server's own rights */
+  constructor(private readonly plan: ServerContext, connect: () => Promise<Client>) {
+    const known = this.#known = new KnownFiles(plan.directory);
+    const path = pathOf(plan, "dbfilename");
+    this.dumpFile = path === undefined ? undefined : new OwnDumpFile(path, {
+      connect,
+      keptBytes: KEPT_RESERVES * plan.config.reserveBytes,
+      replacing: (digest) => known.add(path, digest),
+      replaced: (digest) => known.keepOnly(path, digest),
+    });
+  }
+
+  /** Implements `Sources.pendingFile`. */
+  async pendingFile(isAlone: boolean): Promise<PendingFile | undefined> {
+    const { plan } = this;
+    const isNew = !systemDisk.exists(`${plan.directory}/node`);
+    await this.#findEarlyOrigin();
+    const data = await pendingRedisData(plan, isAlone);
+    this.#equalsDump = data === undefined
+      ? isNew && !this.#known.hasOrigin && !("restore-from" in plan.typed)
+      : !data.isLog;
+    return data && { path: data.path, load: (parts) => loadRedisData(plan, data, parts, this.progress) };
+  }
+
+  /** Implements `Sources.supersedeFiles`. */
+  async supersede({ node, clock }: ServerParts): Promise<void> {
+    const { parameters } = this.plan;
+    if (this.#equalsDump) this.#savedRows = node.changedRows;
+    if (this.#known.hasOrigin) parameters.assume({ save: DEFAULT_POINTS });
+    if (node.ring?.following === undefined) return await this.#tryToRetireLog();
+    // The log may be that of the followed Redis, which still writes it.
+    this.#stopWaiting = clock.every(SWITCH_POLL_MS, () => {
+      if (node.ring?.following !== undefined) return;
+      this.#stopWaiting?.();
+      void this.#tryToRetireLog();
+    });
+  }
+
+  /** Begins no further change of the files, unless `savePoints` is asked for the save at a stop. */
+  stop(): void {
+    this.#stopWaiting?.();
+    this.savePoints?.stop();
+  }
+
+  async #tryToRetireLog(): Promise<void> {
+    try {
+      await this.#retireLog();
+    } catch (error) {
+      // A Redis could not write there either, and the next start tries again.
+      this.plan.io.err(
+        `warning: do not start Redis on its append-only log, which kv cannot move aside: ${messageOf(error)}`,
+      );
+    }
+  }
+
+  /** Begins to obey the save points, as the clients of this front end are served. */
+  startSaving(frontEnd: Server): void {
+    this.savePoints = new SavePoints(frontEnd, this.#savedRows);
+  }
+
+  async #retireLog(): Promise<void> {
+    const { plan, plan: { conf, io, parameters } } = this;
+    const log = presentLog(plan);
+    if (log === undefined) {
+      // Redis would pass over the RDB file, start empty, and then overwrite that file.
+      const hasFiles = this.#known.hasOrigin || parameters.get("save").length > 0;
+      if (conf.appendonly === "yes" && hasFiles && tombstoneOf(plan) === undefined) leaveTombstone(plan);
+    } else if (await this.#known.recognizes(log)) {
+      io.err(`Redis' append-only log will lack kv's writes, so it is kept as ${retireLog(plan, log)}`);
+      await this.#known.forget(log.path);
+    }
+  }
+
+  /**
+   * Release 0.9 has not recorded whether a store began with a file of Redis. It did, unless its only file is a dump of
+   * SAVE that has replaced none.
+   */
+  async #findEarlyOrigin(): Promise<void> {
+    const dump = pathOf(this.plan, "dbfilename");
+    const isOfSave = (name: string) =>
+      dump !== undefined && name === basename(dump) && this.dumpFile!.savedMs > 0 &&
+      !systemDisk.exists(dump + KEPT_SUFFIX);
+    const origin = this.#known.earlyNames.find((name) => !isOfSave(name));
+    // A server must start with a full disk too.
+    if (origin !== undefined) await this.#known.noteOrigin(origin).catch(() => {});
+  }
+}
