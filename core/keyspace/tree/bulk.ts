@@ -11,6 +11,7 @@ import {
   Page,
   writeEntry,
 } from "./page.ts";
+import { type Loss, lossOf, type Merger } from "./merge.ts";
 import type { Pages } from "./pages.ts";
 import { type Growth, partsOf, storeParts } from "./split.ts";
 
@@ -46,6 +47,18 @@ interface Descent extends Child, Omit<Visit, "page"> {
 export interface Edited {
   readonly page: Page;
   readonly growth: Growth;
+}
+
+/** What has become of the children of an inner page. */
+interface ChildChanges {
+  readonly splices: Splice[];
+  growth: Growth;
+  /** The number of children that the splices add. It is negative if they delete more. */
+  added: number;
+  /** The children that have become thin or empty, by their indexes after the splices. */
+  readonly losses: Loss[];
+  /** The neighbors of those children, which merges are likely to read. */
+  readonly neighbors: Child[];
 }
 
 /** What to do at some places of a tree, its _targets_. They are numbered in the tree's order. */
@@ -121,9 +134,9 @@ export class KeyEdit implements Edit {
 }
 
 /** Applies an edit to the tree with this root. Returns what has become of the root, or undefined if it is as it was. */
-export function applyEdit(pages: Pages, root: Page, edit: Edit): Edited | undefined {
+export function applyEdit(pages: Pages, merger: Merger, root: Page, edit: Edit): Edited | undefined {
   pages.source.spend(FUEL_PER_TARGET * edit.length);
-  return editLevel(pages, edit, root.count, [{ page: root, rank: 0, from: 0, to: edit.length }])[0];
+  return editLevel(pages, merger, edit, root.count, [{ page: root, rank: 0, from: 0, to: edit.length }])[0];
 }
 
 /**
@@ -134,6 +147,7 @@ export function applyEdit(pages: Pages, root: Page, edit: Edit): Edited | undefi
  */
 function editLevel(
   pages: Pages,
+  merger: Merger,
   edit: Edit,
   count: number,
   visits: readonly Visit[],
@@ -151,19 +165,33 @@ function editLevel(
     const page = pages.peek(descent, () => descents.slice(i + 1)).encoded();
     return { page, rank: descent.rank, from: descent.from, to: descent.to };
   });
-  const changes = visits.map(() => ({ splices: [] as Splice[], growth: "middle" as Growth }));
-  editLevel(pages, edit, count, below).forEach((edited, i) => {
+  const changes = visits.map((): ChildChanges => (
+    { splices: [], growth: "middle", added: 0, losses: [], neighbors: [] }
+  ));
+  editLevel(pages, merger, edit, count, below).forEach((edited, i) => {
     if (edited === undefined) return;
     const { parent, index } = descents[i]!;
+    const above = visits[parent]!.page;
     const change = changes[parent]!;
-    const entries = store(pages, visits[parent]!.page, index, below[i]!.page, edited);
+    const loss = lossOf(index + change.added, below[i]!.page, edited.page);
+    if (loss !== undefined) {
+      change.losses.push(loss);
+      if (index > 0) change.neighbors.push(above.childAt(index - 1));
+      if (index + 1 < above.length) change.neighbors.push(above.childAt(index + 1));
+    }
+    const entries = store(pages, above, index, below[i]!.page, edited);
     if (entries === undefined) return;
     change.growth = change.splices.length === 0 ? edited.growth : "middle";
     change.splices.push({ index, deletes: 1, entries });
+    change.added += entries.length - 1;
   });
-  return changes.map(({ splices, growth }, i) =>
-    splices.length === 0 ? undefined : { page: withSplices(pages, visits[i]!.page, splices), growth }
-  );
+  return changes.map(({ splices, growth, losses }, i) => {
+    const former = visits[i]!.page;
+    const spliced = splices.length === 0 ? former : withSplices(pages, former, splices);
+    const upcoming = () => changes.slice(i).flatMap(({ neighbors }) => neighbors);
+    const page = merger.mergeAll(spliced, losses, upcoming).encoded();
+    return page === former ? undefined : { page, growth };
+  });
 }
 
 /** Shares the targets of an inner page out among its children. */

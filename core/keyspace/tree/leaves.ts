@@ -1,7 +1,8 @@
 /** Makes the leaves of a new tree from entries that are not strings. */
 
 import { newBytes } from "../../platform/bytes.ts";
-import { entryBytes, Page, PAGE_BYTES, writeLengths } from "./page.ts";
+import { hasRoomFor } from "./capacity.ts";
+import { entryBytes, Page, writeLengths } from "./page.ts";
 
 /** The entries for a new tree, in its order. They are written straight into its leaves. */
 export interface EntrySource {
@@ -23,7 +24,7 @@ export function leafFrom(fuel: { spend(fuel: number): void }, entries: EntrySour
   let to = from;
   for (; to < entries.length; to++) {
     const bytes = entryBytes(entries.keyBytes(to), entries.valueBytes(to));
-    if (to > from && size + bytes > PAGE_BYTES) break;
+    if (to > from && !hasRoomFor(bytes, { height: 0, length: to - from, byteLength: size })) break;
     size += bytes;
   }
   fuel.spend(1 + FUEL_PER_ENTRY * (to - from) + (size >> 10));

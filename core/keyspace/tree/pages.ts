@@ -4,8 +4,9 @@ import { assert } from "../../platform/assert.ts";
 import { encodedValue, isDraft, type Value } from "../drafts.ts";
 import type { Steps } from "../steps.ts";
 import { wholePageBytesMax } from "../thresholds.ts";
+import { fits } from "./capacity.ts";
 import { newId, pageName } from "./names.ts";
-import { type Child, DamagedCollection, lacksValue, Page, PAGE_BYTES } from "./page.ts";
+import { type Child, DamagedCollection, lacksValue, Page } from "./page.ts";
 import { type AnyPage, PageDraft } from "./page_draft.ts";
 import { recentPage } from "./recent_pages.ts";
 import { joinPieces, type PageWriter, pieceNames, type Stub, stubIn, writePieces } from "./stub.ts";
@@ -118,7 +119,7 @@ export class Pages {
     let page: AnyPage;
     if (stub !== undefined) page = this.#pageOf(stub, height);
     else page = value instanceof PageDraft ? value : recent.decode(encodedValue(value), height);
-    if (keeps || ((this.#held?.length ?? 0) < SCANNED_KEPT_MAX && page.byteLength <= PAGE_BYTES)) {
+    if (keeps || ((this.#held?.length ?? 0) < SCANNED_KEPT_MAX && fits(page))) {
       this.#hold({ number, name, stored: page, page, isChanged: false });
     }
     return page;
@@ -164,7 +165,7 @@ export class Pages {
     assert(!page.isOutline, "a page is written whole");
     const { source } = this;
     if (this.isLong(page)) return writePieces(page.encoded(), newId(source), source.pieceBytes, write);
-    return page instanceof PageDraft && page.byteLength <= PAGE_BYTES ? page : page.bytes;
+    return page instanceof PageDraft && fits(page) ? page : page.bytes;
   }
 
   /** Adds a page, and returns its number. */

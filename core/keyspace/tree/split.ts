@@ -1,6 +1,7 @@
 /** Where a page that has grown too long is cut, and how its parts take its place. */
 
-import { childEntry, type Entry, firstWhere, Page, PAGE_BYTES } from "./page.ts";
+import { fits, sizeOfRange } from "./capacity.ts";
+import { childEntry, type Entry, firstWhere, Page } from "./page.ts";
 import type { AnyPage } from "./page_draft.ts";
 import type { Pages } from "./pages.ts";
 
@@ -20,7 +21,7 @@ export interface Part {
  * Splits a page that is too long into parts. A page stays whole with fewer than 2 entries, or 4 if it is an inner page.
  */
 export function split(grown: AnyPage, growth: Growth): Part[] {
-  if (grown.byteLength <= PAGE_BYTES) return [{ separator: "", page: grown }];
+  if (fits(grown)) return [{ separator: "", page: grown }];
   const page = grown.encoded();
   const cuts = growth === "middle" ? halve(page, 0, page.length) : fill(page, growth);
   if (cuts.length === 0) return [{ separator: "", page }];
@@ -32,7 +33,7 @@ export function split(grown: AnyPage, growth: Growth): Part[] {
  * stays one page.
  */
 export function partsOf(page: AnyPage, growth: Growth): readonly Part[] | undefined {
-  if (page.byteLength <= PAGE_BYTES) return page.length === 0 ? [] : undefined;
+  if (fits(page)) return page.length === 0 ? [] : undefined;
   const parts = split(page, growth);
   return parts.length === 1 ? undefined : parts;
 }
@@ -59,13 +60,23 @@ export function storeParts(
   });
 }
 
+/** Cuts a page in the middle. Returns undefined if it has too few entries for that. */
+export function halvesOf(page: Page): readonly Part[] | undefined {
+  const cut = middleOf(page, 0, page.length);
+  return cut === undefined ? undefined : [partOf(page, 0, cut), partOf(page, cut, page.length)];
+}
+
 function halve(page: Page, from: number, to: number): number[] {
+  const cut = fits(sizeOfRange(page, from, to)) ? undefined : middleOf(page, from, to);
+  return cut === undefined ? [] : [...halve(page, from, cut), cut, ...halve(page, cut, to)];
+}
+
+/** Returns the index that halves the bytes of a range of entries, or undefined if there are too few to cut. */
+function middleOf(page: Page, from: number, to: number): number | undefined {
   const least = page.height === 0 ? 1 : 2;
-  const start = page.offsetAt(from);
-  const end = page.offsetAt(to);
-  if (end - start <= PAGE_BYTES || to - from < 2 * least) return [];
-  const cut = firstWhere(from + least, to - least, (index) => 2 * page.offsetAt(index) >= start + end);
-  return [...halve(page, from, cut), cut, ...halve(page, cut, to)];
+  if (to - from < 2 * least) return undefined;
+  const ends = page.offsetAt(from) + page.offsetAt(to);
+  return firstWhere(from + least, to - least, (index) => 2 * page.offsetAt(index) >= ends);
 }
 
 /** Returns the indexes at which to cut a page so that its parts are full, starting from the end that has not grown. */
@@ -74,8 +85,10 @@ function fill(page: Page, growth: "front" | "back"): number[] {
   const indexAt = (steps: number) => growth === "back" ? steps : page.length - steps;
   const cuts: number[] = [];
   for (let start = 0, steps = least; steps < page.length; steps++) {
-    const bytes = Math.abs(page.offsetAt(indexAt(steps + 1)) - page.offsetAt(indexAt(start)));
-    if (bytes > PAGE_BYTES && steps - start >= least) cuts.push(indexAt(start = steps));
+    const first = indexAt(start);
+    const last = indexAt(steps + 1);
+    const size = sizeOfRange(page, Math.min(first, last), Math.max(first, last));
+    if (!fits(size) && steps - start >= least) cuts.push(indexAt(start = steps));
   }
   return growth === "back" ? cuts : cuts.reverse();
 }

@@ -6,7 +6,7 @@ const BY_SEEDS = mutantsOf("core", { profile: "collections" }, [
   [
     "a count is not carried up",
     "keyspace/tree/tree.ts",
-    "if (page.count === place.page.count) return;",
+    "if (page === above) return;",
     "if (page.count > 0) return;",
     "ranks and lengths are wrong",
   ],
