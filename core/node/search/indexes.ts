@@ -79,7 +79,8 @@ interface Parts extends Pick<World, "clock" | "log" | "memoryGuard" | "random"> 
 /** One search index at this node: its definition, and its data for each slot. */
 export interface NodeIndex {
   readonly entry: CatalogEntry;
-  readonly slots: readonly SlotIndex[];
+  /** The item of a slot is replaced when its index is built anew beside the former one. */
+  readonly slots: SlotIndex[];
 }
 
 /** An index that cannot serve searches at one replica. */
@@ -201,10 +202,12 @@ export class Indexes implements IndexPort {
     return index.backlog > 0 && (this.#failed.has(index) || index.backlogFuel > fuel);
   }
 
-  /** Returns the index that answers a query, or FT.INFO if there is no plan: this one, or the one from before FT.ALTER. */
+  /** Returns the index that answers a query, or FT.INFO if there is no plan: this one, or its former one. */
   sourceFor(index: SlotIndex, plan: Plan | undefined): SlotIndex {
     const { former } = index;
-    if (former === undefined || !this.#isInLongBuild(index)) return index;
+    if (former === undefined) return index;
+    if (index.isRenewing) return former;
+    if (!this.#isInLongBuild(index)) return index;
     return plan === undefined || canRunOn(plan, former.definition) ? former : index;
   }
 
@@ -276,17 +279,14 @@ export class Indexes implements IndexPort {
         name,
       });
     }
-    const slots = this.#rows.map((rows) =>
-      new SlotIndex(
-        entry.definition,
-        rows,
-        this.#scans[rows.slot]!,
-        this.#largeJobs,
-        this.parts.isApproximate,
-      )
-    );
-    for (const index of slots) this.#wake(index);
-    return { entry, slots };
+    return { entry, slots: this.#rows.map((rows) => this.#beginSlot(entry.definition, rows)) };
+  }
+
+  #beginSlot(definition: Definition, rows: CommittedRows): SlotIndex {
+    const { isApproximate } = this.parts;
+    const index = new SlotIndex(definition, rows, this.#scans[rows.slot]!, this.#largeJobs, isApproximate);
+    this.#wake(index);
+    return index;
   }
 
   /** Ends an index that has left the catalog. If it has only gained fields, it serves until its successor is built. */
@@ -425,6 +425,7 @@ export class Indexes implements IndexPort {
       if (slice.isOver()) return this.#schedule(0);
       const progress = this.#tryAdvance(index, slice);
       this.#busy.delete(index);
+      if (progress === "current" && index.isThinned) this.#renew(index);
       if (progress === "current" || progress === "failed") continue;
       this.#busy.add(index);
       delayMs = Math.min(delayMs, progress === "behind" ? 0 : GATHER_MS);
@@ -492,7 +493,20 @@ export class Indexes implements IndexPort {
     throw new KvError("disk-full", message, { reason: "out-of-memory" });
   }
 
-  /** Drops the index from before an FT.ALTER if the two copies are about to make the node refuse writes. */
+  /**
+   * Builds a thinned index anew, if there is memory for both copies. As after FT.ALTER, the former one serves searches
+   * meanwhile.
+   */
+  #renew(index: SlotIndex): void {
+    const { usedBytes, bytesMax } = this.parts.engine.memory;
+    const slots = this.#named(index.definition.name)?.slots;
+    const { slot } = index.rows;
+    if (slots?.[slot] !== index || usedBytes + index.liveBytes >= NEARLY_FULL_SHARE * bytesMax) return;
+    slots[slot] = this.#beginSlot(index.definition, index.rows);
+    slots[slot].former = index;
+  }
+
+  /** Drops the former index if the two copies are about to make the node refuse writes. */
   #shedFormer(index: SlotIndex): void {
     if (this.parts.engine.memory.share >= NEARLY_FULL_SHARE) this.#endFormer(index);
   }

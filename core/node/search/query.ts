@@ -107,29 +107,38 @@ export class NodeQuery {
    * IndexDropped}.
    */
   async run(slots: readonly number[]): Promise<Result[]> {
-    const indexes = slots.map((slot) => this.target.slots[slot]!);
     if (this.task.phase === "load") return [await this.#load(slots, this.task)];
     if (this.task.phase === "status") {
-      const shown = indexes.filter((index, i) => i === 0 || !index.isEmpty || index.isBuilding);
-      return await Array.fromAsync(shown, (index) => this.#statistics(index, index.builtShare));
+      const shown = slots.filter((slot, i) =>
+        i === 0 || !this.#at(slot).isEmpty || this.#at(slot).isBuilding
+      );
+      return await Array.fromAsync(
+        shown,
+        (slot) => this.#statistics(this.#at(slot), this.#at(slot).builtShare),
+      );
     }
     await Promise.all(slots.map((slot) => this.#settle(slot)));
     // The slots are read one by one. With a later time for each, each might have to commit an expiry in turn.
     const timesMs = slots.map((slot) => this.parts.ownership.clocks.now(slot));
-    await Promise.all(indexes.flatMap((index, i) => this.#expireKnown(index, timesMs[i]!) ?? []));
+    await Promise.all(slots.flatMap((slot, i) => this.#expireKnown(this.#at(slot), timesMs[i]!) ?? []));
     const results: Result[] = [];
-    for (const [i, index] of indexes.entries()) {
-      const isNeeded = results.length === 0 && index === indexes.at(-1);
-      const result = await this.#ask(index, timesMs[i]!, isNeeded);
+    for (const [i, slot] of slots.entries()) {
+      const isNeeded = results.length === 0 && i === slots.length - 1;
+      const result = await this.#ask(slot, timesMs[i]!, isNeeded);
       if (result !== undefined) results.push(result);
     }
     return results;
   }
 
+  /** Returns the slot's index. It may be another after each pause, since a thinned one is replaced. */
+  #at(slot: number): SlotIndex {
+    return this.target.slots[slot]!;
+  }
+
   /** Waits until the slot's committed rows have all writes that were acknowledged before the search request arrived. */
   async #settle(slot: number): Promise<void> {
     const { transactions, ownership } = this.parts;
-    const isSkipped = () => this.#skipsBlocked(this.target.slots[slot]!);
+    const isSkipped = () => this.#skipsBlocked(this.#at(slot));
     const isWanted = () => this.#isPatient() && !isSkipped();
     await Promise.all(this.target.entry.definition.prefixes.map((prefix) => {
       const until = readBinary(rangeOf(bytesFromBinary(prefix)).until);
@@ -146,21 +155,21 @@ export class NodeQuery {
    *
    * @param nowMs the time of the search, by the slot's clock
    */
-  async #ask(index: SlotIndex, nowMs: number, isNeeded: boolean): Promise<Result | undefined> {
+  async #ask(slot: number, nowMs: number, isNeeded: boolean): Promise<Result | undefined> {
     const { indexes } = this.parts;
-    const { slot } = index.rows;
     const expires = this.#mayExpire();
     for (;;) {
-      const source = this.#sourceFor(index);
+      const index = this.#at(slot);
+      const source = this.#sourceFor(slot);
       if (source === undefined) return await this.#statistics(index, index.indexedShare);
       try {
         using reader = new Reader(source, nowMs, expires ? EXPIRED_KEYS : Infinity);
-        const reading = await this.#wait(index, reader);
+        const reading = await this.#wait(slot, reader);
         if (reading === undefined) continue;
         if (reading.index === undefined && !isNeeded && !index.isBuilding) return undefined;
         if (!expires || reading.due.length === 0) return await this.#read(index, reading, nowMs);
         if (reading.due.length === EXPIRED_KEYS && this.#isInfoOverdue()) {
-          return await this.#statistics(index, index.indexedShare);
+          return await this.#statistics(this.#at(slot), index.indexedShare);
         }
         await this.#expire(slot, reading.due);
         if (this.#hasWaitedEnough()) throw notReady(index);
@@ -175,11 +184,11 @@ export class NodeQuery {
   }
 
   /** Returns the index to wait for and read, or undefined if the task is FT.INFO, and would have to wait long. */
-  #sourceFor(index: SlotIndex): SlotIndex | undefined {
+  #sourceFor(slot: number): SlotIndex | undefined {
     const { ownership, indexes } = this.parts;
     if (indexes.find(this.target.entry.id) !== this.target) throw new IndexDropped();
-    ownership.ownerAt(index.rows.slot).checkServing();
-    const source = indexes.sourceFor(index, this.#plan);
+    ownership.ownerAt(slot).checkServing();
+    const source = indexes.sourceFor(this.#at(slot), this.#plan);
     if (this.task.phase !== "info") return source;
     const isFarBehind = indexes.isFarBehind(source, INFO_FUEL - this.#indexingFuel);
     return isFarBehind || this.#skipsBlocked(source) ? undefined : source;
@@ -195,7 +204,7 @@ export class NodeQuery {
   }
 
   /** Works on the reader's index until it may read. Returns undefined if the search should no longer use that index. */
-  async #wait(index: SlotIndex, reader: Reader): Promise<Reading | undefined> {
+  async #wait(slot: number, reader: Reader): Promise<Reading | undefined> {
     const { indexes, clock } = this.parts;
     const { source } = reader;
     const slice = { isOver: () => reader.reading !== undefined || this.#slice.isOver() };
@@ -208,7 +217,7 @@ export class NodeQuery {
       const isInPass = source.isReadable && !source.isBuilding;
       if (isInPass ? this.#hasWaitedEnough() : !this.#isPatient()) throw notReady(source);
       await this.#pause();
-    } while (this.#sourceFor(index) === source && reader.reading === undefined);
+    } while (this.#sourceFor(slot) === source && reader.reading === undefined);
     return reader.reading;
   }
 
@@ -240,7 +249,7 @@ export class NodeQuery {
     const source = {
       admits: (key: string) =>
         slots.includes(slotOf(key)) && covers(definition, key) && this.#mayRead?.(key) !== false,
-      load: (key: string) => documentAt(this.target.slots[slotOf(key)]!, key, lsns.get(key)!),
+      load: (key: string) => documentAt(this.#at(slotOf(key)), key, lsns.get(key)!),
     };
     return this.#inSlices(loadRows(meter, source, this.#plan!, lsns.keys())).catch((error) => {
       if (!(error instanceof SnapshotLost)) throw error;

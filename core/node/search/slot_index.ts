@@ -33,6 +33,10 @@ const LARGE_FUEL_MIN = 2000;
 const URGENT_DELETES_SHARE = 1 / 32;
 /** From this share of the memory budget on, an index frees memory even if searches must then wait. */
 export const NEARLY_FULL_SHARE = 0.97;
+/** An index is not built anew to save memory unless it has lost this many documents, or freed this many bytes. */
+const THINNED_MIN = { documents: 64, bytes: 256 << 10 };
+/** Nor is one that has fewer bytes than this for each key of the replica, since a build scans them all. */
+const THINNED_BYTES_PER_KEY = 8;
 /** An index that has work left never reports more than this share as done. */
 const UNFINISHED_SHARE_MAX = 0.99;
 
@@ -99,7 +103,10 @@ export class SlotIndex {
   readonly type: RowType;
   /** The searches that wait for the end of a pass. */
   readonly waiting = new Set<Reader>();
-  /** The index from before an FT.ALTER. It is built, and serves the old fields while this one is not. */
+  /**
+   * The index from before an FT.ALTER, or a thinned one that this one replaces. It is built, and serves its fields while
+   * this one is not.
+   */
   former: SlotIndex | undefined;
   /** The index's place in the scan. It is undefined once the index is built. */
   cursor: ScanCursor | undefined;
@@ -115,6 +122,8 @@ export class SlotIndex {
   #sweep: Steps<void> | undefined;
   /** Whether searches have lost their pass because its documents did not fit, and no pass has been short since. */
   #hasOverflowed = false;
+  /** The freed memory that the build itself has left, and that another would leave again. */
+  #builtFreeBytes = 0;
 
   /**
    * @param largeJobs the node's indexes that have met a large document, in that order. Only the first works on its
@@ -182,8 +191,27 @@ export class SlotIndex {
     return this.#index?.tables.arena.isFull ?? false;
   }
 
+  /**
+   * Whether a new build would about halve the index's memory, and is worth its work. Deletes free blocks for later
+   * documents, but shrink no table.
+   */
+  get isThinned(): boolean {
+    const { bytes, rows: { engine, slot } } = this;
+    if (this.#index === undefined || bytes < THINNED_BYTES_PER_KEY * engine.slot(slot).rowsIn(0)) {
+      return false;
+    }
+    const { size, end } = this.#index.tables.keys;
+    if (this.#index.hasShrunk && end - size > THINNED_MIN.documents) return true;
+    return this.freeBytes - this.#builtFreeBytes > Math.max(THINNED_MIN.bytes, bytes / 2);
+  }
+
+  /** Whether this index is built only to replace a thinned one, which answers all queries meanwhile. */
+  get isRenewing(): boolean {
+    return this.former?.definition === this.definition;
+  }
+
   get leftOut(): LeftOut | undefined {
-    return this.#index?.leftOut;
+    return this.isRenewing ? this.former!.leftOut : this.#index?.leftOut;
   }
 
   get hasGarbage(): boolean {
@@ -196,7 +224,7 @@ export class SlotIndex {
 
   /** An estimate of the share of the build that is done, or undefined if the index is built. */
   get builtShare(): number | undefined {
-    return this.isBuilding ? this.indexedShare : undefined;
+    return this.isBuilding && !this.isRenewing ? this.indexedShare : undefined;
   }
 
   /** An estimate of the share of its documents that an index with work left has. It is below 1. */
@@ -317,6 +345,7 @@ export class SlotIndex {
       }
       if (pass === undefined && this.cursor?.share === 1 && this.cursor.found.length === 0) {
         this.cursor = undefined;
+        this.#builtFreeBytes = this.freeBytes;
       }
       const isIdle = !this.isBuilding && this.backlog === 0 && this.waiting.size === 0;
       if (isIdle && !this.hasGarbage) return "current";
@@ -461,5 +490,6 @@ export class SlotIndex {
     const dueMs = row === undefined ? Infinity : dueTimeOf(row);
     if (dueMs < Infinity) this.#due ??= new DueKeys();
     this.#due?.set(key, dueMs);
+    if (this.#due?.size === 0) this.#due = undefined;
   }
 }

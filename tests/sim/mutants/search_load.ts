@@ -137,8 +137,8 @@ export const SEARCH_LOAD_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core/node/search", { test: slowTest, filter: "all slots together" }, [[
     "busy index: the slots of a search expire their keys in turn",
     "query.ts",
-    "this.#ask(index, timesMs[i]!, isNeeded)",
-    "this.#ask(index, this.parts.ownership.clocks.now(index.rows.slot), isNeeded)",
+    "this.#ask(slot, timesMs[i]!, isNeeded)",
+    "this.#ask(slot, this.parts.ownership.clocks.now(slot), isNeeded)",
     "a search takes a commit for each slot",
   ]]),
 ];

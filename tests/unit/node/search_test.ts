@@ -256,3 +256,25 @@ Deno.test("a search does not find evicted keys", async () => {
   assert(left < 400);
   assertEquals((await run(keysOf("*"))).length, left);
 });
+
+Deno.test("a thinned index is built anew, and every search meanwhile finds all that is left", async () => {
+  const { call, fill, keysOf, machines, ownersIndex, gauge, stage, run } = await indexed({ msn: 1 });
+  await call(CREATE);
+  await fill(300);
+  await stage.pass(500);
+  const bytes = () => Math.max(...machines.map((machine) => Number(gauge(machine, "kv_search_bytes"))));
+  const freshBytes = bytes();
+  await fill(3000);
+  await stage.pass(500);
+  const thinned = ownersIndex();
+  await call(`del ${Array.from({ length: 2700 }, (_, i) => `doc:${i + 300}`).join(" ")}`);
+  const searchOn = async () => {
+    while (ownersIndex() === thinned || ownersIndex().isBuilding) {
+      assertEquals((await keysOf("@tag:{a}")).length, 300);
+    }
+  };
+  await run(Promise.all([searchOn(), searchOn(), searchOn()]));
+  await stage.pass(500);
+  assert(bytes() <= 2 * freshBytes, `${bytes()} bytes, and fresh ${freshBytes}`);
+  assertEquals((await run(keysOf("@n:[0 +inf]"))).length, 300);
+});

@@ -15,13 +15,16 @@ export class DueKeys {
   readonly #keys = new Dictionary(this.#arena);
   readonly #times = new Numbers(this.#arena);
 
+  get size(): number {
+    return this.#keys.size;
+  }
+
   get bytes(): number {
     return this.#arena.bytes;
   }
 
   /** Sets the time at which the key or its first field expires. Infinity means never. */
   set(key: string, atMs: number): void {
-    if (atMs === Infinity && this.#keys.size === 0) return;
     const id = this.#keys.intern(key);
     finished(this.#times.delete(UNPACED, id));
     if (atMs === Infinity) this.#keys.delete(id);
@@ -31,7 +34,6 @@ export class DueKeys {
   /** Returns at most `count` keys that have expired by this time, or have a field that has. */
   at(nowMs: number, count: number): string[] {
     const due: string[] = [];
-    if (this.#keys.size === 0) return due;
     const range = { min: -Infinity, max: nowMs, excludesMin: false, excludesMax: false };
     for (const ids of this.#times.documentsIn(range)) {
       for (const id of ids) if (due.push(this.#keys.texts.get(id)) === count) return due;

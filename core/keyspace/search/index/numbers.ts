@@ -6,6 +6,8 @@ import { type Arena, ARRAY_BYTES, Lists } from "./arena.ts";
 
 /** The most values in a leaf. A full leaf of this size is split. */
 const LEAF_MAX = 512;
+/** Two neighboring leaves are merged when they have no more values than this. The margin keeps a split from following. */
+const MERGED_MAX = 384;
 const FIRST_LEAF = 8;
 /** The fuel of adding or deleting one value. */
 const VALUE_FUEL = 0.5;
@@ -113,12 +115,27 @@ export class Numbers {
       leaf.documents.copyWithin(at, at + 1, leaf.length);
       leaf.length--;
       if (leaf.length === 0) this.#replace(index, []);
-      else if (8 * leaf.length < leaf.values.length) {
+      else if (!this.#merge(index - 1) && !this.#merge(index) && 8 * leaf.length < leaf.values.length) {
         this.#replace(index, [copyOf(leaf, 0, leaf.length, 2 * leaf.length)]);
       }
       if (pace.isDueAfter(VALUE_FUEL)) yield;
     }
     this.#values.delete(document);
+  }
+
+  /** Merges the leaf at `index` with the next, if both are thin. Returns whether it has. */
+  #merge(index: number): boolean {
+    if (index < 0 || index + 1 >= this.#leaves.length) return false;
+    const leaf = this.#leaves[index]!;
+    const next = this.#leaves[index + 1]!;
+    if (leaf.length + next.length > MERGED_MAX) return false;
+    const both = copyOf(leaf, 0, leaf.length, Math.min(LEAF_MAX, 2 * (leaf.length + next.length)));
+    both.values.set(next.values.subarray(0, next.length), leaf.length);
+    both.documents.set(next.documents.subarray(0, next.length), leaf.length);
+    both.length += next.length;
+    this.#replace(index + 1, []);
+    this.#replace(index, [both]);
+    return true;
   }
 
   #span({ min, max, excludesMin, excludesMax }: Range): [number, number, number, number] {
