@@ -3,6 +3,7 @@
 import { sweep, type SweptPages } from "../keyspace/tree/garbage.ts";
 import { type Effect, RowType, Space } from "../keyspace/rows.ts";
 import { KvError } from "../platform/errors.ts";
+import { MEMORY_SHARES } from "../platform/limits.ts";
 import { throttleAfter } from "../platform/own_time.ts";
 import type { Clock } from "../platform/ports.ts";
 import type { Ownership } from "../replication/ownership.ts";
@@ -94,7 +95,9 @@ export class Collector {
       const pagesMax = this.#stepPages(slot);
       const startMs = clock.monotonicMs();
       this.#step(owner, pagesMax);
-      await throttleAfter(clock, startMs, THROTTLE_FACTOR * STEP_PAGES / pagesMax);
+      // Writes wait for the memory of these pages.
+      const isUrgent = Math.max(this.engine.memory.share, owner.inSync.memoryShare) >= MEMORY_SHARES.full;
+      await throttleAfter(clock, startMs, isUrgent ? 0 : THROTTLE_FACTOR * STEP_PAGES / pagesMax);
     }
     this.#isRunning = false;
   }

@@ -9,7 +9,6 @@ import { bindRouting, RingKeeper, SavedRing } from "../cluster/rings.ts";
 import { Databases } from "./databases.ts";
 import { bindDump } from "./dump.ts";
 import { Executor } from "./native/executor.ts";
-import { Expiry } from "./expiry.ts";
 import { bindFill, Filler } from "./fill.ts";
 import { SlotHandOver, SLOTS_MS_MIN, slotsThatNeed } from "./hand_over.ts";
 import { awaitedByFirstWrites } from "./first_writes.ts";
@@ -60,7 +59,6 @@ import type { GiveUpReply, GiveUpRequest } from "../../proto/gen/kv/v1/cluster.t
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 import { bindSettings } from "../cluster/settings.ts";
 import { followTlsStage } from "../ring/tls.ts";
-import { FieldExpiry } from "./field_expiry.ts";
 import { explainingWait } from "../platform/troubles.ts";
 
 interface DataNodeOptions extends ReportedOptions {
@@ -115,7 +113,6 @@ export class DataNode {
   #opened: NodeSlots | undefined;
   #listener: Listener | undefined;
   #membership: Membership | undefined;
-  #expiry: Expiry | undefined;
   #master: MasterCalls | undefined;
   /** The role that the ring gives to this process, and since when. */
   #listed: { readonly role: NodeRole; readonly sinceMs: number } | undefined;
@@ -404,19 +401,16 @@ export class DataNode {
     const { engine, ownership } = this.#slots;
     const { config, world } = this.options;
     const { clock } = world;
-    const { senders, transactions, uncommitted } = this.#slots;
-    const executor = new Executor(engine, ownership, transactions, uncommitted, config, clock);
+    const { senders, transactions, uncommitted, reclaimer } = this.#slots;
+    const executor = new Executor(engine, ownership, transactions, uncommitted, reclaimer, config, clock);
     ownership.onReplied(senders.sendReplies);
     services.stream(kv.operate, (replies, caller) => {
       replies.send({ replies: [], nodeId: this.self.id });
       return new OperateStream(executor, clock, replies, senders, caller);
     });
     bindKeyCalls(services, this.#rings, world, new UnaryCalls(executor, senders.metrics, clock));
-    const fieldExpiry = new FieldExpiry(engine, ownership, transactions, clock);
-    this.#expiry = new Expiry(engine, ownership, executor, fieldExpiry, clock, this.options.world.isAlone);
     const { settle } = this.#slots;
     new Lists(engine, ownership, config, settle).bind(services);
-    this.#expiry.bind(services);
     new Databases(engine, ownership, settle).bind(services);
     bindFill(services, transactions, clock, config);
     new Holds(engine, ownership, transactions, clock, config.msn).bind(services);
@@ -676,7 +670,6 @@ export class DataNode {
     this.#cancelShareWait();
     this.#ready.reject(stoppedEarly());
     await this.#opening?.catch(() => {});
-    this.#expiry?.stop();
     this.#opened?.stop();
     await this.#membership?.stop();
     await this.#listener?.close();

@@ -1,38 +1,51 @@
 /** Deletes expired rows that no operation touches. */
 
+import { rowName, Space } from "../keyspace/rows.ts";
+import { KvError } from "../platform/errors.ts";
+import { Pacer, SLICE_MS } from "../platform/pacer.ts";
 import type { Cancel, Clock, Services } from "../platform/ports.ts";
-import type { Executor } from "./native/executor.ts";
-import type { FieldExpiry } from "./field_expiry.ts";
 import type { Ownership } from "../replication/ownership.ts";
+import type { SlotOwner } from "../replication/slot_owner.ts";
 import { databases } from "../rpc/messages.ts";
 import type { Engine } from "../storage/engine.ts";
-import { Space } from "../keyspace/rows.ts";
+import type { RowAddress } from "../storage/scans.ts";
+import { isFileFree } from "../txn/slot.ts";
+import type { Transactions } from "../txn/transactions.ts";
+import { inRecords } from "./delete_records.ts";
+import { FieldExpiry } from "./field_expiry.ts";
 
-const SWEEP_PERIOD_MS = 100;
+const PASS_PERIOD_MS = 100;
 const RESTING_PERIOD_MS = 250;
-/** The longest that the periodic search for expired rows runs at a time. Its next run continues where it stopped. */
-const SWEEP_MS_MAX = 1;
-const STEP_ROWS = 4096;
+/** The rows of the index that one step reads. */
+const STEP_ROWS = 1024;
 /**
- * A commit callback that ignores whether the delete of an expired row has succeeded. If it has not, a later search
- * finds the row again.
+ * The expired rows after which a pass waits for its deletes to commit, so that clients' writes do not queue behind a
+ * mass expiry. It goes further by twice the TTLs that were set during its last wait, so clients cannot outrun it.
  */
-const NOBODY = { done: () => {}, failed: () => {} };
+const WINDOW_ROWS = 4096;
+/** The longest such wait. A slot that cannot commit must not stop the expiry of the others. */
+const WINDOW_MS_MAX = 250;
 
-/** Searches the key index in the background for rows whose TTL has passed, a little at a time, and has them deleted. */
+/**
+ * Deletes the expired rows of the slots that this node owns. It works in passes over the key index, each of which takes
+ * all that was due at its start, in slices.
+ */
 export class Expiry {
+  /** When the last record of deletes committed, by the monotonic clock. */
+  deletedMs = -Infinity;
+  readonly #fields: FieldExpiry;
   #cancel: Cancel | undefined;
   #isStopped = false;
-  /** The position in the key index at which the search for expired rows continues. */
-  #row = 0;
+  #pass: Promise<void> | undefined;
+  /** A promise for each record of deletes that has neither committed nor failed yet. */
+  readonly #commits = new Set<Promise<void>>();
   /** When CLIENT PAUSE ends, by the monotonic clock. The search for expired rows rests until then. */
   #pausedUntilMs = -Infinity;
 
   constructor(
     private readonly engine: Engine,
     private readonly ownership: Ownership,
-    private readonly executor: Executor,
-    private readonly fieldExpiry: FieldExpiry,
+    private readonly transactions: Pick<Transactions, "of" | "run">,
     private readonly clock: Clock,
     /**
      * Whether the node has no other replicas. Every record is then applied as soon as it is durable, so the search for
@@ -40,14 +53,31 @@ export class Expiry {
      */
     private readonly isAlone = false,
   ) {
+    this.#fields = new FieldExpiry(engine, ownership, transactions, clock);
     this.#resume();
     if (isAlone) engine.onDurable(() => this.#resume());
+  }
+
+  /** Whether a row of any replica may have expired, or a field of a hash. It is false while expiry is off. */
+  get mayHaveDue(): boolean {
+    return this.#isOn && this.engine.scans.mayHaveExpired(this.#latestMs());
+  }
+
+  /**
+   * Deletes the keys and fields that have expired by now, and resolves when that has committed. It leaves out what this
+   * node cannot delete now, such as delegated keys.
+   */
+  async sweep(): Promise<void> {
+    // The present pass may have left rows behind that were not due yet.
+    await this.#pass;
+    await this.#beginPass();
+    await Promise.all([...this.#commits, this.#fields.drained()]);
   }
 
   bind(services: Services): void {
     services.unary(databases.pauseExpiry, ({ durationMs }) => {
       this.#pausedUntilMs = Math.max(this.#pausedUntilMs, this.clock.monotonicMs() + durationMs);
-      this.fieldExpiry.clear();
+      this.#fields.clear();
       return {};
     });
     services.unary(databases.resumeExpiry, () => {
@@ -62,7 +92,7 @@ export class Expiry {
   }
 
   #resume(): void {
-    if (!this.#isStopped) this.#cancel ??= this.clock.every(SWEEP_PERIOD_MS, () => this.#sweep());
+    if (!this.#isStopped) this.#cancel ??= this.clock.every(PASS_PERIOD_MS, () => this.#tick());
   }
 
   #rest(): void {
@@ -83,23 +113,85 @@ export class Expiry {
     });
   }
 
-  #sweep(): void {
+  #tick(): void {
     if (!this.engine.hasExpiry) return this.#awaitExpiry();
-    const { owners, clocks } = this.ownership;
-    const startMs = this.clock.monotonicMs();
-    // Slot clocks may differ, so each owner checks again by its own.
-    const latestMs = Math.max(...owners.keys().map((slot) => clocks.now(slot)));
+    const { clocks } = this.ownership;
     // TTLs depend on the offsets, so followers save them here too.
     clocks.save();
-    if (clocks.isExpirySuspended || startMs < this.#pausedUntilMs) return;
-    do {
-      const { keys, next } = this.engine.scans.expiredKeys(this.#row, STEP_ROWS, latestMs);
-      this.#row = next;
-      for (const { slot, space, key } of keys) {
-        if (!owners.has(slot)) continue;
-        if (space === Space.Timers) this.fieldExpiry.add(slot, key);
-        else this.executor.expire(slot, space, key, NOBODY);
+    void this.#beginPass();
+  }
+
+  get #isOn(): boolean {
+    return !this.#isStopped && !this.ownership.clocks.isExpirySuspended &&
+      this.clock.monotonicMs() >= this.#pausedUntilMs;
+  }
+
+  /** Returns the latest time of the owned slots' clocks. They may differ, so each owner checks again by its own. */
+  #latestMs(): number {
+    const { owners, clocks } = this.ownership;
+    return Math.max(...owners.keys().map((slot) => clocks.now(slot)));
+  }
+
+  /** Begins a pass, unless one is running. Resolves at its end. */
+  #beginPass(): Promise<void> {
+    return this.#pass ??= this.#runPass().finally(() => this.#pass = undefined);
+  }
+
+  async #runPass(): Promise<void> {
+    const { engine: { scans }, ownership: { owners } } = this;
+    const pacer = new Pacer(this.clock, SLICE_MS);
+    const latestMs = this.#latestMs();
+    for (let row = 0, window = WINDOW_ROWS; this.#isOn;) {
+      const { keys, next } = scans.expiredKeys(row, STEP_ROWS, latestMs, owners);
+      for (const [slot, rows] of Map.groupBy(keys, ({ slot }) => slot)) {
+        window -= this.#expire(owners.get(slot)!, rows);
       }
-    } while (this.#row > 0 && this.clock.monotonicMs() - startMs < SWEEP_MS_MAX);
+      if (next === 0) return;
+      row = next;
+      if (window <= 0) {
+        const { ttlsAssigned } = scans;
+        await this.#awaitCommits();
+        await pacer.pause();
+        window = WINDOW_ROWS + 2 * (scans.ttlsAssigned - ttlsAssigned);
+      } else if (pacer.isDue) await pacer.pause();
+    }
+  }
+
+  async #awaitCommits(): Promise<void> {
+    const late = Promise.withResolvers<void>();
+    const cancel = this.clock.after(WINDOW_MS_MAX, late.resolve);
+    await Promise.race([Promise.all(this.#commits), late.promise]);
+    cancel();
+  }
+
+  /**
+   * Has these rows of one slot deleted, and returns how many of them go into records now. A later pass finds those again
+   * that are in use, or whose record fails.
+   */
+  #expire(owner: SlotOwner, rows: readonly RowAddress[]): number {
+    const served = this.transactions.of(owner);
+    if (served === undefined) return 0;
+    const free: RowAddress[] = [];
+    for (const row of rows) {
+      const { slot, space, key } = row;
+      if (space === Space.Timers) this.#fields.add(slot, key);
+      else if (served.mayExpire(rowName(space, key)) && isFileFree(this.engine, key, "write")) free.push(row);
+    }
+    for (const group of inRecords(free)) {
+      const commit = this.#log(owner, group).finally(() => this.#commits.delete(commit));
+      this.#commits.add(commit);
+    }
+    return free.length;
+  }
+
+  async #log(owner: SlotOwner, rows: readonly RowAddress[]): Promise<void> {
+    try {
+      const lsn = owner.expireAll(rows);
+      if (lsn === undefined) return;
+      await new Promise<void>((done, failed) => owner.appender.whenCommitted(lsn, { done, failed }));
+      this.deletedMs = this.clock.monotonicMs();
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+    }
   }
 }

@@ -25,21 +25,28 @@ const STEP_FIELDS = 256;
  * The most hashes of one slot that are queued, by their timer rows, to have expired fields deleted. A later search for
  * expired rows finds the others again, and those whose batch has failed.
  */
-const WAITING_MAX = 8192;
+const WAITING_MAX = 65_536;
+/** The most batches in flight for one slot. With only one, the latency of a commit would limit the rate of expiry. */
+const BATCHES_MAX = 16;
 
 const FINISHED = new Uint8Array(0);
 const UNFINISHED = new Uint8Array(1);
 
+/** The hashes of one slot that have expired fields, by the names of their timer rows. */
+interface Queue {
+  /** The hashes that are still to do, in order, and the number of steps that each may take without waiting. */
+  readonly steps: Map<string, number>;
+  /** The hashes whose fields a large unit is deleting. */
+  readonly large: Set<string>;
+}
+
 /**
- * Deletes expired hash fields, with one batch in flight for each slot. Each hash with field TTLs has a stored row that
+ * Deletes expired hash fields. Each hash with field TTLs has a stored row that
  * is due when its first field expires, so the slot's next owner continues the work.
  */
 export class FieldExpiry {
-  /**
-   * For each slot whose expired fields are being deleted, the names of the timer rows of the hashes that are still to
-   * do, in order.
-   */
-  readonly #waiting = new Map<number, Set<string>>();
+  /** The work of each slot whose expired fields are being deleted, and the promise of its end. */
+  readonly #slots = new Map<number, { readonly queue: Queue; readonly drained: Promise<void> }>();
   #clearings = 0;
 
   constructor(
@@ -54,9 +61,16 @@ export class FieldExpiry {
    * that row.
    */
   add(slot: number, timer: string): void {
-    const timers = this.#waiting.get(slot);
-    if (timers === undefined) void this.#drain(slot, new Set([timer]));
-    else if (timers.size < WAITING_MAX) timers.add(timer);
+    const steps = this.#slots.get(slot)?.queue.steps;
+    if (steps === undefined) {
+      const queue = { steps: new Map([[timer, 1]]), large: new Set<string>() };
+      this.#slots.set(slot, { queue, drained: this.#drain(slot, queue) });
+    } else if (steps.size < WAITING_MAX && !steps.has(timer)) steps.set(timer, 1);
+  }
+
+  /** Resolves when each slot that has queued hashes now has run out of them. */
+  async drained(): Promise<void> {
+    await Promise.all(this.#slots.values().map(({ drained }) => drained));
   }
 
   /**
@@ -67,25 +81,35 @@ export class FieldExpiry {
     this.#clearings++;
   }
 
-  async #drain(slot: number, timers: Set<string>): Promise<void> {
-    this.#waiting.set(slot, timers);
+  async #drain(slot: number, queue: Queue): Promise<void> {
+    const { scans } = this.engine;
     const clearings = this.#clearings;
-    try {
-      while (timers.size > 0 && clearings === this.#clearings) {
-        await this.clock.nextSlice();
-        await this.#step(slot, timers);
+    const inFlight = new Set<Promise<void>>();
+    const hasNext = () =>
+      queue.steps.size > 0 && inFlight.size < BATCHES_MAX && clearings === this.#clearings;
+    do {
+      const { ttlsAssigned } = scans;
+      await (hasNext() ? this.clock.nextSlice() : Promise.race(inFlight));
+      // A slice takes at least as many hashes as have got a timer meanwhile, so that clients cannot outrun it.
+      for (let left = scans.ttlsAssigned - ttlsAssigned; left >= 0 && hasNext(); left -= STEP_KEYS) {
+        const step = this.#step(slot, queue).catch((error) => {
+          if (!(error instanceof KvError)) throw error;
+          queue.steps.clear();
+        }).finally(() => inFlight.delete(step));
+        inFlight.add(step);
       }
-    } catch (error) {
-      if (!(error instanceof KvError)) throw error;
-    } finally {
-      this.#waiting.delete(slot);
-    }
+    } while (hasNext() || inFlight.size > 0);
+    this.#slots.delete(slot);
   }
 
-  async #step(slot: number, timers: Set<string>): Promise<void> {
-    const due = [...timers.values().take(STEP_KEYS)].flatMap((timer) => {
-      timers.delete(timer);
-      const name = this.#dueKey(slot, timer);
+  /** Runs one batch for the first hashes of the queue. */
+  async #step(slot: number, { steps, large }: Queue): Promise<void> {
+    const allow = (timer: string, more: number) =>
+      steps.set(timer, Math.min(BATCHES_MAX, (steps.get(timer) ?? 0) + more));
+    const due = [...steps.entries().take(STEP_KEYS)].flatMap(([timer, count]) => {
+      steps.delete(timer);
+      const name = large.has(timer) ? undefined : this.#dueKey(slot, timer);
+      if (name !== undefined && count > 1) allow(timer, count - 1);
       return name === undefined ? [] : [{ timer, name }];
     });
     if (due.length === 0) return;
@@ -93,9 +117,15 @@ export class FieldExpiry {
     const hasAdvanced = results.some(({ result }) => result?.$case === "done");
     for (const [i, { timer, name }] of due.entries()) {
       const { result } = results[i]!;
-      if (result?.$case === "refused") {
-        if (errorFromDetail(result.refused).code === "too-large") await this.#run(slot, [wholeUnit(name)]);
-      } else if (result?.$case === "done" ? result.done === UNFINISHED : hasAdvanced) timers.add(timer);
+      if (result?.$case === "done") {
+        // The steps in flight for a hash double until it is finished.
+        if (result.done === UNFINISHED) allow(timer, 2);
+      } else if (result?.$case !== "refused") {
+        if (hasAdvanced) allow(timer, 1);
+      } else if (errorFromDetail(result.refused).code === "too-large" && !large.has(timer)) {
+        large.add(timer);
+        await this.#run(slot, [wholeUnit(name)]).finally(() => large.delete(timer));
+      }
     }
   }
 

@@ -5,9 +5,11 @@ import { Space } from "../keyspace/rows.ts";
 import { Collector } from "./collector.ts";
 import { CpuWatch } from "./cpu_watch.ts";
 import { DiskWatch } from "./disk_watch.ts";
+import { Expiry } from "./expiry.ts";
 import { MasterCalls } from "./membership.ts";
 import { Senders } from "./native/operate_stream.ts";
 import { PeerWatch } from "./peer_watch.ts";
+import { Reclaimer } from "./reclaimer.ts";
 import { parseUnit } from "./redis/runnable_unit.ts";
 import { RedisService } from "./redis/service.ts";
 import { BuildWatch } from "./search/build_watch.ts";
@@ -55,6 +57,8 @@ export class NodeSlots {
   readonly transactions: Transactions;
   readonly settle: Settle = (slot, range, isWanted) => this.transactions.settle(slot, range, isWanted);
   readonly redis: RedisService;
+  readonly expiry: Expiry;
+  readonly reclaimer: Reclaimer;
   readonly eviction: Eviction;
   readonly indexes: Indexes;
   readonly builds: BuildWatch;
@@ -147,12 +151,15 @@ export class NodeSlots {
         parse: parseUnit,
         entry: async () => (await import("./redis/worker_entry.ts")).ENTRY_URL,
       }),
+      awaitsExpiry: (owner, age) => this.reclaimer.holdsBack(owner, age),
       awaitsRecount: (age, ages) => this.eviction.awaitsRecount(age, ages),
       commitThrough: (slot, { epoch, number }) => replica.commitThrough(slot, epoch, number),
     });
     const { transactions, senders: { metrics } } = this;
     this.watches = new Watches(engine, ownership, transactions, world.clock, config.msn, this.settle);
-    this.eviction = new Eviction({ ...world, engine, ownership, transactions, indexes });
+    const expiry = this.expiry = new Expiry(engine, ownership, transactions, world.clock, world.isAlone);
+    this.reclaimer = new Reclaimer({ ...world, engine, ownership, expiry, indexes, ages: transactions.ages });
+    this.eviction = new Eviction({ ...world, engine, ownership, transactions, indexes, expiry });
     this.search = new SearchService({ ...world, engine, ownership, transactions, indexes });
     this.redis = new RedisService({ ...common, nodeId: self.id, ownership, transactions, metrics });
   }
@@ -250,6 +257,7 @@ export class NodeSlots {
     services.stream(cluster.replicate, (replies) => this.replica.open(replies));
     this.transactions.bind(services);
     this.redis.bind(services);
+    this.expiry.bind(services);
     this.eviction.bind(services, () => this.redis.runningTimes.all());
     this.search.bind(services);
     this.peers.bind(services);
@@ -264,6 +272,7 @@ export class NodeSlots {
   }
 
   stop(): void {
+    this.expiry.stop();
     this.transactions.stop();
     this.#collector.stop();
     this.#sweeper.stop();

@@ -3,7 +3,7 @@
 import type { Decision } from "../keyspace/native/command.ts";
 import { type Effect, type Row, RowType, Space } from "../keyspace/rows.ts";
 import { known } from "../platform/assert.ts";
-import { KvError } from "../platform/errors.ts";
+import { KvError, quietly } from "../platform/errors.ts";
 import { isDatabase } from "../platform/spaces.ts";
 import { fnv1a32Binary } from "../ring/keys.ts";
 import { asKvError } from "../rpc/errors.ts";
@@ -247,6 +247,19 @@ export class Appender {
     const last = this.pending.lastOfRow(space, key);
     if (last === undefined) waiter.done();
     else this.pending.join(last, waiter);
+  }
+
+  /**
+   * Deletes those of the rows that have expired, by one record, and returns its LSN. Returns undefined if there are
+   * none. It leaves out a row that cannot be read.
+   */
+  expireAll(rows: readonly Pick<Effect, "space" | "key">[]): number | undefined {
+    const effects = rows.flatMap(({ space, key }) => {
+      const row = quietly(() => this.head(space, key).row);
+      const effect = { space, key, row: undefined, expired: true };
+      return this.#hasExpired(row?.expiresAtMs ?? 0) ? replacing(effect, row) : [];
+    });
+    return effects.length === 0 ? undefined : this.appendEffects(() => effects, true);
   }
 
   /** Deletes the keys by one record, and returns its LSN. */

@@ -1,5 +1,6 @@
 /** The owner of one slot in one epoch: when it may serve, and when its records commit. */
 
+import type { Effect } from "../keyspace/rows.ts";
 import { type ErrorReason, KvError } from "../platform/errors.ts";
 import { Appender, type AppenderParts, type CommitWaiter } from "./appender.ts";
 import { WaitQueue } from "./wait_queue.ts";
@@ -409,6 +410,11 @@ export class SlotOwner implements Owner {
     const refusal = this.#servingRefusal();
     if (refusal !== undefined) waiter.failed(refusal);
     else this.appender.expire(space, key, waiter);
+  }
+
+  /** Does what {@link Appender.expireAll} does, or nothing if the slot takes no writes. The rows' files must be free. */
+  expireAll(rows: readonly Pick<Effect, "space" | "key">[]): number | undefined {
+    return this.#servingRefusal() === undefined ? this.appender.expireAll(rows) : undefined;
   }
 
   /** Replies to the writes that are in sync. No read would see them yet, so {@link advance} must follow at once. */

@@ -486,13 +486,13 @@ export class Engine {
   /** When the key expires, by the slot clock; 0 if it has no TTL or does not exist. */
   expiresAtMsOf(slot: number, key: string): number {
     const { entries } = this.recovered;
-    const row = entries.places.hasExpiry ? this.#rowOf(this.#intact(slot), 0, key) : -1;
+    const row = entries.places.expiries.size > 0 ? this.#rowOf(this.#intact(slot), 0, key) : -1;
     return row < 0 ? 0 : entries.places.expiresAtMs(row);
   }
 
   /** Whether any committed key has a TTL. */
   get hasExpiry(): boolean {
-    return this.recovered.entries.places.hasExpiry;
+    return this.recovered.entries.places.expiries.size > 0;
   }
 
   /** Reads the committed entry. Its value must not be modified. Throws KvError `damaged` if the record is corrupt. */

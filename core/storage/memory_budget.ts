@@ -40,8 +40,7 @@ export function buffersUnder(budgeted: Budgeted, cacheBytesMax: number): Partial
 
 /**
  * Tracks a node's memory use against its budget, and tells when writes must be refused. It adds up the sizes of its
- * data structures instead of reading the resident size: the index of keys never returns memory to the system, so
- * deletes would not lower that.
+ * data structures instead of reading the resident size, which deletes lower only late, and only in part.
  */
 export class MemoryBudget {
   readonly bytesMax: number;

@@ -73,21 +73,36 @@ export class Scans {
   }
 
   /**
-   * Scans at most `max` rows from `from` on for rows of any space that have expired by `nowMs`. Also returns the row to continue at.
+   * Searches the index from row `from` on for rows of any space that have expired by `nowMs`. It reads about `max` rows,
+   * and skips those that cannot be due. Also returns the row to continue at, which is 0 at the end.
+   *
+   * @param slots the slots whose rows are wanted. By default, all
    */
   expiredKeys(
     from: number,
     max: number,
     nowMs: number,
+    slots?: Pick<ReadonlySet<number>, "has">,
   ): { readonly keys: RowAddress[]; readonly next: number } {
     const { places } = this.entries;
-    const { rows, next } = places.due(from, max, nowMs);
-    const keys = rows.filter((row) => !this.slots[places.slot(row)]!.isFlushed(row)).map((row) => ({
+    const { rows, next } = places.expiries.due(from, places.end, nowMs, max);
+    const visible = rows.filter((row) => !this.slots[places.slot(row)]!.isFlushed(row));
+    const keys = visible.filter((row) => slots?.has(places.slot(row)) ?? true).map((row) => ({
       slot: places.slot(row),
       space: spaceIn(places.tag(row)),
       key: places.key(row),
     }));
-    return { keys, next };
+    return { keys, next: next < places.end ? next : 0 };
+  }
+
+  /** False if no row has expired by `nowMs`. It reads no row, so it may be true although none has. */
+  mayHaveExpired(nowMs: number): boolean {
+    return this.entries.places.expiries.mayBeDue(nowMs);
+  }
+
+  /** How often a row has been given a TTL, in any slot. */
+  get ttlsAssigned(): number {
+    return this.entries.places.expiries.assignments;
   }
 
   /** Begins or resumes a scan of all rows of these spaces. */

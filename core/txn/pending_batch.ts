@@ -168,6 +168,7 @@ export class PendingBatch implements Waiting {
     const admission = this.#admit(nowMs);
     if (admission !== "may-run") return admission;
     if (this.batch.kind === "inquiry") return this.#note(Outcome.NotDone, []);
+    if (this.#awaitsExpiry()) return "waiting";
     if (isLong(this.batch) && this.#isKnownLarge()) return this.#enlarge(nowMs);
     const awaitsPreload = this.#peeker?.preload(this.parts.access) === false;
     if (awaitsPreload) return "waiting";
@@ -192,6 +193,16 @@ export class PendingBatch implements Waiting {
       return "done";
     }
     return "may-run";
+  }
+
+  /**
+   * Whether the batch waits for expired data to free the memory. A transaction or a large unit must do so before it
+   * runs, since it cannot come back as not done.
+   */
+  #awaitsExpiry(): boolean {
+    const { batch, parts } = this;
+    const mayBeRefused = batch.kind === "transaction" || (batch.kind === "write" && isLong(batch));
+    return mayBeRefused && this.#sliced === undefined && parts.awaitsExpiry(parts.owner, this.#ages[0]!);
   }
 
   #hasTimedOut(nowMs: number): boolean {

@@ -66,6 +66,8 @@ export interface NodeParts extends Pick<World, "clock" | "random" | "log" | "mem
   readonly isHome: (owner: SlotOwner, key: RowName) => boolean;
   /** Sends a message to the owner of a slot. It may be lost. */
   readonly send: (from: number, to: number, body: MessageBody) => void;
+  /** Whether the write of this age should wait, because the slot's memory is full and expired data may hold it. */
+  readonly awaitsExpiry: (owner: SlotOwner, age: number) => boolean;
   /**
    * Whether the write of this age, which exceeds `maxmemory`, should be retried instead of refused. That is so until
    * the other owners have reported their memory usage anew, since a delete there may have made room.

@@ -52,10 +52,12 @@ const NO_SUBSCRIBERS: Subscribers = {
   notify: () => {},
 };
 
-interface TransactionsParts
-  extends
-    Pick<NodeParts, "engine" | "config" | "commitThrough" | "workers" | "indexes" | "awaitsRecount">,
-    Pick<World, "clock" | "random" | "log" | "transport" | "memoryGuard"> {
+interface TransactionsParts extends
+  Pick<
+    NodeParts,
+    "engine" | "config" | "commitThrough" | "workers" | "indexes" | "awaitsExpiry" | "awaitsRecount"
+  >,
+  Pick<World, "clock" | "random" | "log" | "transport" | "memoryGuard"> {
   readonly self: NodeRef;
   readonly ownership: Ownership;
   readonly readLeases: ReadLeases;
@@ -81,6 +83,7 @@ export class Transactions {
   readonly #followed: FollowedSlots | undefined;
   /** The reader of the slots that this node follows, for the user who has read them last. */
   #follower: DirectReader | undefined;
+  readonly ages = new Ages();
   #cancelTick: Cancel | undefined;
   #ticks = 0;
   #exchanges = 0;
@@ -89,7 +92,7 @@ export class Transactions {
   constructor(private readonly parts: TransactionsParts) {
     const { engine, ownership, self } = parts;
     this.#followed = parts.readLeases.isEnabled ? new FollowedSlots(parts) : undefined;
-    const ages = new Ages();
+    const { ages } = this;
     const latency = new CommitLatency(parts.clock);
     this.#channel = new SlotChannel(
       parts,

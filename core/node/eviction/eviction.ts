@@ -17,6 +17,7 @@ import { type Sealing, sealOf } from "../../ring/seal.ts";
 import { databases } from "../../rpc/messages.ts";
 import { ROW_COST_BYTES } from "../../storage/entries/key_index.ts";
 import type { Ages } from "../../txn/pins.ts";
+import type { Expiry } from "../expiry.ts";
 import { type BudgetParts, budgetQuotaOf } from "./budget_quota.ts";
 import { GarbageMeter } from "./garbage_meter.ts";
 import { OtherOwners } from "./other_owners.ts";
@@ -31,6 +32,8 @@ const IDLE_POLL_MS = 500;
  * The shortest pause after a round that has evicted nothing. After a longer round, the pause is as long as the round.
  */
 const RETRY_MS = 20;
+/** The longest that a report of this node's usage waits for its expired keys to be deleted. Those who ask wait longer. */
+const SWEPT_MS_MAX = 150;
 
 const SUSPENDED = "maxmemory is suspended while kv export copies to this cluster";
 const AT_MAXMEMORY = "keys are being evicted, because the data have reached maxmemory";
@@ -39,6 +42,12 @@ const AT_BUDGET =
   "add memory (memoryBytesMax) to keep more";
 const AT_DISK = "keys are being evicted below maxmemory, because this node's disk is nearly full; " +
   "free some space or enlarge the volume to keep more";
+
+interface EvictionParts extends EvictorParts, BudgetParts {
+  readonly expiry: Pick<Expiry, "mayHaveDue" | "sweep">;
+  readonly transport: Transport;
+  readonly log: Log;
+}
 
 /**
  * One node's control of eviction and of the `maxmemory` limit. Without `maxmemory` it runs no timer, and costs a commit
@@ -70,9 +79,7 @@ export class Eviction {
   #isRunning = false;
   #cancelPoll: Cancel | undefined;
 
-  constructor(
-    private readonly parts: EvictorParts & BudgetParts & { readonly transport: Transport; readonly log: Log },
-  ) {
+  constructor(private readonly parts: EvictionParts) {
     this.#others = new OtherOwners(parts, parts.ownership, () => this.#wake());
     this.#meter = new GarbageMeter(parts.engine);
     this.#evictor = new Evictor(parts, this.#meter);
@@ -121,10 +128,17 @@ export class Eviction {
    * @param runningTimes returns the running times of the node's commands, which that call carries too
    */
   bind(services: Services, runningTimes: () => UsageReply["runningTimes"]): void {
-    services.unary(databases.usage, ({ withRunningTimes }) => ({
-      ...this.#usage(),
-      runningTimes: withRunningTimes ? runningTimes() : [],
-    }));
+    services.unary(databases.usage, async ({ withRunningTimes }) => {
+      await this.#sweepForOthers();
+      return { ...this.#usage(), runningTimes: withRunningTimes ? runningTimes() : [] };
+    });
+  }
+
+  /** Deletes what has expired before the usage is reported, since other owners evict and refuse by that report. */
+  async #sweepForOthers(): Promise<void> {
+    const { expiry, clock } = this.parts;
+    if (this.#setting.bytes === 0 || !this.#hasOthers || !expiry.mayHaveDue) return;
+    await Promise.race([expiry.sweep(), clock.sleep(SWEPT_MS_MAX)]);
   }
 
   adopt(ring: Pick<Ring, "maxmemory" | "maxmemorySuspendedAtMs" | "following" | "loading"> & Sealing): void {
@@ -247,18 +261,28 @@ export class Eviction {
 
   /**
    * Returns how many bytes this node must evict now. It first asks the other slot owners for their usage, since deletes
-   * there may have made room under `maxmemory`.
+   * there may have made room under `maxmemory`, and deletes what has expired.
    */
   async #confirmedExcess(): Promise<number> {
     const { ownership } = this.parts;
     const { usedBytes } = this;
     if (usedBytes <= this.#quota || this.#eligibleKeys === 0) return 0;
-    if (this.#hasOthers) {
-      await this.#others.refresh(ownership.ring!);
-      while (!this.#measureGarbage()) await this.parts.clock.nextSlice();
-    }
+    if (this.#hasOthers) await this.#others.refresh(ownership.ring!);
+    await this.#sweep();
+    while (!this.#measureGarbage()) await this.parts.clock.nextSlice();
     // Writes that have come since may have found room that the others have not reported yet.
     return this.#setting.bytes === 0 ? 0 : Math.min(usedBytes, this.usedBytes) - this.#quota;
+  }
+
+  /** Deletes what has expired. More expires meanwhile, so it goes on while another such sweep may make enough room. */
+  async #sweep(): Promise<void> {
+    const { expiry } = this.parts;
+    while (expiry.mayHaveDue) {
+      const before = this.usedBytes;
+      await expiry.sweep();
+      const excess = this.usedBytes - this.#quota;
+      if (excess <= 0 || excess > before - this.usedBytes) return;
+    }
   }
 
   get #hasOthers(): boolean {

@@ -11,6 +11,7 @@ import type { Engine } from "../../storage/engine.ts";
 import type { Candidate, Eligible, Victim } from "../../storage/victims.ts";
 import { isFileFree } from "../../txn/slot.ts";
 import type { Transactions } from "../../txn/transactions.ts";
+import { inRecords } from "../delete_records.ts";
 import type { GarbageMeter } from "./garbage_meter.ts";
 
 const SAMPLES_PER_VICTIM = 16;
@@ -20,13 +21,6 @@ const SAMPLES_PER_VICTIM = 16;
  */
 const ROUND_KEYS = 8192;
 const ROUND_PAGES = 8192;
-/**
- * The most keys that one record evicts. Even with the longest keys and their garbage rows, it still fits into a
- * message.
- */
-const RECORD_KEYS = 256;
-/** The limit on the total length of the key names that one log record evicts. */
-const RECORD_KEY_BYTES = 1 << 20;
 /** The number of index rows that sampling visits in one turn. */
 const TURN_VISITS = 65_536;
 const TURN_SCANNED = 4 * TURN_VISITS;
@@ -141,9 +135,7 @@ export class Evictor {
         })
       )
     );
-    const longest = free.reduce((most, { key }) => Math.max(most, key.length), 1);
-    const count = Math.min(RECORD_KEYS, Math.floor(RECORD_KEY_BYTES / longest));
-    while (free.length > 0) commits.push(this.#log(owner, free.splice(0, count)));
+    for (const group of inRecords(free)) commits.push(this.#log(owner, group));
     return commits;
   }
 

@@ -5,10 +5,10 @@
 
 import type { KeyView, ReadCommand } from "../../keyspace/native/command.ts";
 import { rowName, RowType, Space } from "../../keyspace/rows.ts";
-import { readBinary } from "../../platform/bytes.ts";
+import { copyOf, readBinary } from "../../platform/bytes.ts";
 import type { Config } from "../../platform/config.ts";
 import { KvError, readOnlyError } from "../../platform/errors.ts";
-import { KEY_BYTES_MAX, TTL_MS_MAX } from "../../platform/limits.ts";
+import { KEY_BYTES_MAX, MEMORY_SHARES, TTL_MS_MAX } from "../../platform/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { partialCopyFault } from "../../ring/following.ts";
 import { slotOfHashed } from "../../ring/keys.ts";
@@ -25,6 +25,7 @@ import type { Entry } from "../../storage/entries/entries.ts";
 import type { SlotTransactions } from "../../txn/slot_transactions.ts";
 import type { Transactions } from "../../txn/transactions.ts";
 import { type IncomingTransaction, NativeTransactions } from "./transactions.ts";
+import type { Reclaimer } from "../reclaimer.ts";
 import { WriteIdValidator } from "../write_ids.ts";
 import type { TxnReply } from "../../../proto/gen/kv/v1/kv.ts";
 
@@ -37,7 +38,13 @@ interface Deadline {
 }
 
 /** The caller of a write. */
-export type Writer = Waiter & Deadline;
+export type Writer = Waiter & Deadline & {
+  /** Whether a refusal for lack of memory is held back while expired data may free some. */
+  readonly awaitsExpiry?: true;
+};
+
+/** The interval at which a write that waits for memory is tried again. */
+const MEMORY_RETRY_MS = 10;
 
 /** The caller of a read. Exactly one of `found`, `notFound` and `failed` is called, once. */
 export interface Reader extends Deadline {
@@ -75,6 +82,7 @@ export class Executor {
     private readonly ownership: Pick<Ownership, "ownerAt" | "ring">,
     private readonly transactions: Pick<Transactions, "of" | "run">,
     private readonly uncommitted: Uncommitted,
+    private readonly reclaimer: Pick<Reclaimer, "newAge" | "holdsBack">,
     private readonly limits: Pick<Config, "keyBytesMax" | "valueBytesMax" | "msn" | "hash">,
     private readonly clock: Clock,
   ) {
@@ -145,7 +153,7 @@ export class Executor {
   }
 
   /** Deletes the row if it has expired and is not delegated. The waiter is notified when that has committed. */
-  expire(slot: number, space: number, key: string, waiter: CommitWaiter): void {
+  #expire(slot: number, space: number, key: string, waiter: CommitWaiter): void {
     const lock = this.engine.lockOf(packedKey(key).hash);
     lock.write(() => {
       try {
@@ -192,7 +200,7 @@ export class Executor {
       }
       const view = this.#view.of(owner.read(key), owner.slot);
       if (owner.ttlMs(view.expiresAtMs) === 0) {
-        return this.expire(owner.slot, 0, key, {
+        return this.#expire(owner.slot, 0, key, {
           done: this.#readAgain(read, isConfirmed),
           failed: (error) => reader.failed(error),
         });
@@ -233,12 +241,34 @@ export class Executor {
       if (slot?.isOpen === false && !slot.admits(rowName(0, request.key), true, priority)) {
         return this.#waitForKey(slot, request, writer);
       }
+      if (owner.memoryShare >= MEMORY_SHARES.full && !writer.awaitsExpiry) {
+        writer = this.#awaitingExpiry(owner, request, writer);
+      }
       owner.write(request, writer, mayWait ? this.#writeAgain : undefined, nowMs);
     } catch (error) {
       writer.failed(asKvError(error));
     } finally {
       lock.releaseWrite();
     }
+  }
+
+  /** Returns a writer that tries the write again, instead of failing, while expired data may be what fills the memory. */
+  #awaitingExpiry(owner: SlotOwner, request: WriteRequest, writer: Writer): Writer {
+    const age = this.reclaimer.newAge();
+    // The refusal may come after the request's buffer has been reused.
+    const kept = { ...request, value: copyOf(request.value) };
+    const patient: Writer = {
+      untilMs: writer.untilMs,
+      awaitsExpiry: true,
+      done: (...result) => writer.done(...result),
+      failed: (error) => {
+        const waits = error.reason === "out-of-memory" && this.reclaimer.holdsBack(owner, age);
+        const release = waits ? this.uncommitted.park(kept) : undefined;
+        if (release === undefined) return writer.failed(error);
+        this.clock.after(MEMORY_RETRY_MS, () => this.#lockAndWrite(release(), patient, true));
+      },
+    };
+    return patient;
   }
 
   /** Parks a write until its key is no longer delegated or pinned. It waits without its file's lock. */

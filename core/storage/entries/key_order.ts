@@ -13,6 +13,8 @@ const BLOCK_ROWS = 128;
  * would split all blocks.
  */
 const BUILT_BLOCK_ROWS = 112;
+/** Two neighboring blocks are merged when they have no more keys than this. The margin keeps a split from following. */
+const MERGED_BLOCK_ROWS = 96;
 /** The cost of inserting one key into the sorted index, in units of about one comparison of two short keys. */
 const INSERT_COST = 200;
 
@@ -154,9 +156,25 @@ export class KeyOrder {
     const place = block.rows.subarray(0, block.size).indexOf(row);
     if (place < 0) return assert(!this.#isFilled, "the sorted index has every key");
     block.rows.copyWithin(place, place + 1, block.size);
-    if (--block.size > 0 || this.#blocks.length === 1) return;
-    this.#blocks.splice(at, 1);
-    this.#blocks[0]!.from = "";
+    block.size--;
+    if (!this.#merge(at - 1)) this.#merge(at);
+  }
+
+  /** Merges the block number `at` with the next, if one is empty or both are thin. Returns whether it has. */
+  #merge(at: number): boolean {
+    if (at < 0 || at + 1 >= this.#blocks.length) return false;
+    const block = this.#blocks[at]!;
+    const next = this.#blocks[at + 1]!;
+    if (block.size > 0 && next.size > 0 && block.size + next.size > MERGED_BLOCK_ROWS) return false;
+    block.rows.set(next.rows.subarray(0, next.size), block.size);
+    block.size += next.size;
+    this.#blocks.splice(at + 1, 1);
+    return true;
+  }
+
+  /** The number of blocks, each of which takes the same memory. */
+  get blocks(): number {
+    return this.#blocks.length;
   }
 
   /** The keys in [from, until); "" means no bound. The iterator is valid until a key is added or deleted. */

@@ -389,16 +389,16 @@ export class Run implements RunHooks {
   /**
    * Returns the result of a unit that would add data while memory is full: an out-of-memory refusal, or not done. It is
    * not done, and so retried, if deletes may have made room that is not measured yet: those of earlier units of its
-   * connection in this run, or those at other owners.
+   * connection in this run, those of expired data, or those at other owners.
    */
   #whenFull(): Attempted {
     const { parts, batch: { kind, units } } = this;
     const isBehindOwn =
       units.findIndex(({ connection }) => connection === this.#unit!.connection) < this.#index;
     if (isBehindOwn && this.#before.rows > 0) return this.#crowdedOut();
-    return kind === "write" && parts.awaitsRecount(this.age, parts.ages)
-      ? {}
-      : refused("disk-full", MEMORY_FULL, "out-of-memory");
+    const mayFindRoom = kind === "write" &&
+      (parts.awaitsExpiry(parts.owner, this.age) || parts.awaitsRecount(this.age, parts.ages));
+    return mayFindRoom ? {} : refused("disk-full", MEMORY_FULL, "out-of-memory");
   }
 
   /**

@@ -15,6 +15,7 @@
  * - A list omits the slots that have no owner in a stale ring.
  */
 
+import { AGING_MUTANTS } from "./aging.ts";
 import { CATCH_UP_MUTANTS } from "./catch_up.ts";
 import { STAGED_MUTANTS } from "./staged.ts";
 import { FIRST_LOAD_MUTANTS } from "./first_load.ts";
@@ -162,4 +163,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...PRECEDENCE_MUTANTS,
   ...LOSS_MUTANTS,
   ...LONG_NAME_MUTANTS,
+  ...AGING_MUTANTS,
 ];

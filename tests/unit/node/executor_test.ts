@@ -331,6 +331,7 @@ async function operationsOf(clock: TestClock, read = (): ReturnType<SlotOwner["r
     { ownerAt: () => owner } as unknown as Ownership,
     { of: () => undefined, run: () => {} },
     new Uncommitted(1 << 20),
+    { newAge: () => 1, holdsBack: () => false },
     { keyBytesMax: 10, valueBytesMax: 10, msn: 13, hash: "fnv1a32" },
     clock,
   );

@@ -1,7 +1,9 @@
 import { assert, assertEquals } from "@std/assert";
 import { fnv1a32Binary as hashOf } from "../../../core/ring/keys.ts";
+import { ExpiryTimes } from "../../../core/storage/entries/expiry_times.ts";
 import { KeyArena } from "../../../core/storage/entries/key_arena.ts";
 import { KeyIndex, Places, SCAN_END } from "../../../core/storage/entries/key_index.ts";
+import { CHUNK_ROWS } from "../../../core/storage/entries/row_numbers.ts";
 import { PackedKey, packedKey } from "../../../core/storage/packed_key.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 
@@ -108,4 +110,62 @@ Deno.test("key arena: keys stay intact, and emptied pages serve other lengths", 
     assertEquals([arena.liveBytes, arena.slabBytes], [0, 0]);
     assert(arena.heldBytes <= 1 << 20, `${arena.heldBytes} bytes stay of ${peakBytes}`);
   }
+});
+
+function remove(index: KeyIndex, keys: readonly string[]): void {
+  for (const key of keys) index.places.release(index.delete(packedKey(key)));
+}
+
+/** The number of the index's cells. A walk takes one step for each. */
+const cellsOf = (index: KeyIndex) => index.walk(1).toArray().length;
+
+Deno.test("key index: an emptied one has about the cells of a new one, also if it was split", () => {
+  for (const splitSize of [SPLIT_SIZE, Infinity]) {
+    for (const left of [50, 4000]) {
+      const keys = keysOf("k", 30_000);
+      const aged = add(new KeyIndex(new Places(), splitSize), keys);
+      remove(aged, keys.splice(left));
+      const fresh = add(new KeyIndex(new Places(), splitSize), keys);
+      assert(cellsOf(aged) <= 2 * cellsOf(fresh), `${cellsOf(aged)} cells, and fresh ${cellsOf(fresh)}`);
+      assertEquals(keys.map((key) => aged.find(packedKey(key))), [...keys.keys()]);
+    }
+  }
+});
+
+Deno.test("key index: a scan finds each key that stays once, while the tables shrink and join", () => {
+  const staying = keysOf("k", 100);
+  const leaving = keysOf("gone", 20_000);
+  const index = add(new KeyIndex(new Places(), SPLIT_SIZE), [...staying, ...leaving]);
+  const found: string[] = [];
+  for (let cursor = 0; cursor < SCAN_END;) {
+    const { rows, next } = index.scan(cursor, 5);
+    found.push(...rows.map((row) => index.places.key(row)));
+    cursor = next;
+    remove(index, leaving.splice(0, Math.ceil(leaving.length / 4)));
+  }
+  assertEquals([leaving, found.filter((key) => key[0] === "k").sort()], [[], staying.sort()]);
+});
+
+Deno.test("places: deleted rows give their memory back, and stay readable as free ones", () => {
+  const places = new Places();
+  const keys = keysOf("k", 6 * CHUNK_ROWS);
+  const index = add(new KeyIndex(places), keys);
+  remove(index, keys.slice(10, -1));
+  assert(places.fragmentedBytes < 2 << 20, `${places.fragmentedBytes} bytes stay`);
+  assertEquals(places.rowsWhere(() => true), [...Array(10).keys(), keys.length - 1]);
+  remove(index, keys.slice(-1));
+  assertEquals([places.end, places.isOf(keys.length - 1, 0)], [2 * CHUNK_ROWS, false]);
+  add(index, keysOf("new", 3 * CHUNK_ROWS));
+  assertEquals([places.end, places.rowsWhere(() => true).length], [index.size, index.size]);
+});
+
+Deno.test("expiry times: a search reads only the blocks that have a due row, and misses none", () => {
+  const times = new ExpiryTimes();
+  const rows = 3 * CHUNK_ROWS;
+  for (let row = 0; row < rows; row++) times.set(row, 1000);
+  for (const row of [5, rows - 1]) times.set(row, 10);
+  assertEquals(times.due(0, rows, 10, 1000), { rows: [5, rows - 1], next: rows });
+  times.set(5, 0);
+  assertEquals([times.due(0, rows, 9).rows, times.due(0, rows, 999).rows], [[], [rows - 1]]);
+  assertEquals([times.due(0, rows, 1000).rows.length, times.size], [rows - 1, rows - 1]);
 });

@@ -101,3 +101,12 @@ Deno.test("key order: the build takes small steps, and work in proportion to the
     assert(Math.max(...costs) < total / 10);
   }
 });
+
+Deno.test("key order: thin blocks merge", () => {
+  const slot = new Slot(new Places());
+  slot.order.build().toArray();
+  const keys = Array.from({ length: 10_000 }, (_, i) => String(i).padStart(5, "0"));
+  for (const key of [...keys, ...keys.filter((_, i) => i % 20 !== 0)]) slot.toggle(key);
+  slot.check("01000", "09000");
+  assert(slot.order.blocks <= 9, `500 keys are in ${slot.order.blocks} blocks`);
+});

@@ -138,6 +138,7 @@ export class Node {
           send: () => {},
         }),
         isHome: () => false,
+        awaitsExpiry: () => false,
         awaitsRecount: () => false,
         commitThrough: () => {},
       },

@@ -12,8 +12,8 @@ import { MemberMap } from "../members/collection.ts";
 
 /** The fuel spent in advance for each expired field, so that a run which cannot delete them all gives up at once. */
 const FUEL_PER_EXPIRY = 25;
-/** The most expired fields that HLEN deletes. */
-const PURGED_BY_COUNT_MAX = 256;
+/** More expired fields than this are a backlog. HLEN leaves it alone, and commands that set TTLs work it off. */
+const BACKLOG_MIN = 256;
 
 /**
  * A hash whose fields may have TTLs. A command deletes the expired fields that it would show, since the clock of the
@@ -50,13 +50,24 @@ export class Hash extends MemberMap {
   }
 
   /**
+   * Opens a hash like {@link at}, for a command that gives the `named` fields TTLs. It first deletes as many fields of
+   * a backlog, so that no writer outruns the expiry, which cannot work on a hash while a long command does.
+   */
+  static forTtls(session: Session, key: string, named: Args): Hash {
+    const hash = Hash.at(session, key, named);
+    if (!hash.#isDue(hash.#timerMs) || hash.#dueCount() <= BACKLOG_MIN) return hash;
+    Hash.#purge(session, key, hash.#due(named.length));
+    return new Hash(session, key);
+  }
+
+  /**
    * Returns the number of the hash's fields, for HLEN. If many have expired, they count until they are deleted in the
    * background, as in Redis. Throws WRONGTYPE.
    */
   static count(session: Session, key: string): number {
     const hash = new Hash(session, key);
     if (!hash.#isDue(hash.#timerMs)) return hash.size;
-    return hash.#dueCount() > PURGED_BY_COUNT_MAX ? hash.size : Hash.at(session, key).size;
+    return hash.#dueCount() > BACKLOG_MIN ? hash.size : Hash.at(session, key).size;
   }
 
   /**

@@ -24,7 +24,7 @@ function applyExpiry(hash: Hash, field: string, { atMs, isPast }: Expiry): numbe
 }
 
 function* expire(session: Session, args: Args, form: TimeForm): Steps<Reply> {
-  const hash = open(session, args);
+  const hash = Hash.forTtls(session, args[1]!, args);
   const expiry = parseDeadline(session, args, args[2]!, form);
   const { fields, condition = "" } = parseExpireOptions(args);
   const holds = CONDITIONS.get(condition);
@@ -85,7 +85,7 @@ function hgetdel(session: Session, args: Args): Steps<Reply> {
 }
 
 function hgetex(session: Session, args: Args): Steps<Reply> {
-  const hash = open(session, args);
+  const hash = Hash.forTtls(session, args[1]!, args);
   const { fields, ttl, expiry } = parseAccessOptions(session, args, false);
   return expiry === undefined
     ? getAndChange(session, hash, fields, "hpersist", (field) => ttl === "persist" && hash.persist(field))
@@ -101,7 +101,7 @@ function hgetex(session: Session, args: Args): Steps<Reply> {
 function* hsetex(session: Session, args: Args): Steps<Reply> {
   const { fields: words, condition, keyCondition, ttl, expiry } = parseAccessOptions(session, args, true);
   const fields = words.filter((_, i) => i % 2 === 0);
-  const hash = Hash.at(session, args[1]!, fields);
+  const hash = Hash.forTtls(session, args[1]!, fields);
   if (keyCondition === (session.rows.head(session.db, args[1]!) === undefined ? "xx" : "nx")) return 0;
   if (
     condition !== undefined &&

@@ -1,0 +1,91 @@
+/** When the rows of the index expire. */
+
+import { CHUNK_BITS, CHUNK_ROWS, ROW_MASK } from "./row_numbers.ts";
+
+/** A search for expired rows skips this many at once if none of them can be due. */
+const BLOCK_BITS = 8;
+const BLOCK_ROWS = 1 << BLOCK_BITS;
+
+/** The expiry times of one chunk of rows. */
+class Times {
+  /** The time of each row, or 0 if it has no TTL. */
+  readonly atMs = new Float64Array(CHUNK_ROWS);
+  /** For each block, a time before which none of its rows expires. A search that reads the block makes it exact. */
+  readonly earliestMs = new Float64Array(CHUNK_ROWS / BLOCK_ROWS).fill(Infinity);
+}
+
+/** The expiry time of each row, by its slot's clock. Searching costs in proportion to the rows that are due. */
+export class ExpiryTimes {
+  /** The number of rows with a TTL. */
+  size = 0;
+  /** How often a row has been given a TTL. */
+  assignments = 0;
+  /** A chunk's times are allocated with its first TTL. */
+  readonly #chunks: (Times | undefined)[] = [];
+
+  /** Returns the row's time, or 0 if it has no TTL. */
+  get(row: number): number {
+    return this.#chunks[row >> CHUNK_BITS]?.atMs[row & ROW_MASK] ?? 0;
+  }
+
+  set(row: number, atMs: number): void {
+    const formerMs = this.get(row);
+    if (atMs === formerMs) return;
+    const times = this.#chunks[row >> CHUNK_BITS] ??= new Times();
+    const block = (row & ROW_MASK) >> BLOCK_BITS;
+    times.atMs[row & ROW_MASK] = atMs;
+    this.size += Number(atMs > 0) - Number(formerMs > 0);
+    if (atMs === 0) return;
+    this.assignments++;
+    if (atMs < times.earliestMs[block]!) times.earliestMs[block] = atMs;
+  }
+
+  /** Frees the memory of a chunk that has no rows. */
+  close(chunk: number): void {
+    if (chunk < this.#chunks.length) this.#chunks[chunk] = undefined;
+  }
+
+  /** False if no row has expired by `nowMs`. It may be true because of a deleted row, until the next search. */
+  mayBeDue(nowMs: number): boolean {
+    const isDue = (atMs: number) => atMs <= nowMs;
+    return this.size > 0 && this.#chunks.some((times) => times?.earliestMs.some(isDue));
+  }
+
+  /**
+   * Returns the rows from `from` to before `end` that have expired by `nowMs`, and the row to continue at. It stops
+   * early at the end of a block, once it has read `readMax` rows.
+   */
+  due(from: number, end: number, nowMs: number, readMax = Infinity): { rows: number[]; next: number } {
+    const rows: number[] = [];
+    let next = this.size === 0 ? end : from;
+    for (let read = 0; next < end && read < readMax;) {
+      const times = this.#chunks[next >> CHUNK_BITS];
+      const blockEnd = Math.min(end, (next | (times === undefined ? ROW_MASK : BLOCK_ROWS - 1)) + 1);
+      if (times !== undefined && times.earliestMs[(next & ROW_MASK) >> BLOCK_BITS]! <= nowMs) {
+        searchBlock(times, next, blockEnd, nowMs, rows);
+        read += BLOCK_ROWS;
+      }
+      next = blockEnd;
+    }
+    return { rows, next };
+  }
+}
+
+/** Adds the due rows of a range within one block to `rows`, and notes the block's earliest time. */
+function searchBlock(
+  { atMs, earliestMs }: Times,
+  from: number,
+  end: number,
+  nowMs: number,
+  rows: number[],
+): void {
+  const first = from & -BLOCK_ROWS;
+  let leastMs = Infinity;
+  for (let row = first; row < first + BLOCK_ROWS; row++) {
+    const timeMs = atMs[row & ROW_MASK]!;
+    if (timeMs === 0) continue;
+    if (timeMs < leastMs) leastMs = timeMs;
+    if (timeMs <= nowMs && row >= from && row < end) rows.push(row);
+  }
+  earliestMs[(first & ROW_MASK) >> BLOCK_BITS] = leastMs;
+}
