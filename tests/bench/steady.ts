@@ -3,7 +3,8 @@
  * catch-up. Prints a Markdown table.
  *
  * `--only soak --minutes 60` runs a queue, a cache and searches on both layouts at a fixed rate. It exits with 1 unless
- * the audit is clean, no call fails or waits long, and memory and disk level off.
+ * the audit is clean, no call fails or waits long, memory and disk level off, and aged data costs at most twice what a
+ * fresh copy does. `--only soak --soaks aging --minutes 1` runs only that comparison.
  */
 
 import { integer, positive, subset } from "../runner/flags.ts";
@@ -14,7 +15,7 @@ import { measureConnections, measureIdle } from "./steady/connections.ts";
 import { measureCopies } from "./steady/copies.ts";
 import { measureMixed } from "./steady/mixed.ts";
 import { measureOverload } from "./steady/overload.ts";
-import { soak } from "./steady/soak.ts";
+import { soak, SOAKS } from "./steady/soak.ts";
 
 /** A line of the table. */
 type Row = readonly [what: string, measured: string, goal: string];
@@ -119,7 +120,7 @@ async function backup(): Promise<Row[]> {
 }
 
 async function queueAndCache(): Promise<Row[]> {
-  const findings = await soak(minutes);
+  const findings = await soak(minutes, soaks);
   if (findings.some(({ goal }) => goal?.isMet === false)) Deno.exitCode = 1;
   return findings.map((
     { what, measured, goal },
@@ -136,10 +137,11 @@ const PARTS: Readonly<Record<string, () => Promise<Row[]>>> = {
   soak: queueAndCache,
 };
 
-const { minutes, keys: keyCount, only: wanted } = setUp({
+const { minutes, keys: keyCount, only: wanted, soaks } = setUp({
   minutes: positive("the length of the parts steady and soak", 30),
   keys: integer("keys", 1_000_000),
   only: subset("parts", Object.keys(PARTS)),
+  soaks: subset("the parts of the soak", [...SOAKS]),
 });
 
 console.log("| what | measured | goal |\n| --- | --- | --- |");

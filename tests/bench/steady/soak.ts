@@ -1,4 +1,7 @@
-/** A queue, a cache and an index on both layouts at once, at a fixed, low rate. Errors and stalls are judged at the end. */
+/**
+ * A queue, a cache and an index on both layouts at once, at a fixed, low rate, beside a server whose data ages. Errors
+ * and stalls are judged at the end.
+ */
 
 import { messageOf } from "../../../core/platform/errors.ts";
 import type { Ring } from "../../../core/ring/ring.ts";
@@ -11,6 +14,8 @@ import { Program } from "../program.ts";
 import { denoArgsOf, fetchBullMq } from "../queues/programs.ts";
 import { rounded } from "../report.ts";
 import { interruption, within } from "../signals.ts";
+import { age } from "./aging.ts";
+import type { Finding } from "./finding.ts";
 import { liveMemoryOf, preloadCollector } from "./live_memory.ts";
 import { bytesBelow } from "./mixed.ts";
 import { trendOf } from "./trend.ts";
@@ -29,11 +34,9 @@ const SAMPLE_MS = 5000;
 const SAMPLES_PER_LINE = 12;
 const MIB = 2 ** 20;
 
-export interface Finding {
-  readonly what: string;
-  readonly measured: string;
-  readonly goal?: { readonly text: string; readonly isMet: boolean };
-}
+/** The parts of the soak, which run at once. */
+export const SOAKS = ["single slot", "137 slots", "aging"] as const;
+type Soak = typeof SOAKS[number];
 
 /** What soak.mjs counts. */
 interface Audit {
@@ -57,15 +60,16 @@ interface Audit {
 }
 
 /** Prints a sample a minute on standard error. A signal ends the load early. */
-export async function soak(minutes: number): Promise<Finding[]> {
-  await fetchBullMq();
+export async function soak(minutes: number, soaks: readonly string[]): Promise<Finding[]> {
+  if (soaks.some((name) => name !== "aging")) await fetchBullMq();
   preloadCollector();
   const stop = new AbortController();
   interruption().catch(() => stop.abort());
-  const run = async (layout: Layout) => {
+  const run = async (name: Soak) => {
     const findings: Finding[] = [];
     try {
-      for await (const finding of soakLayout(layout, minutes, stop.signal)) findings.push(finding);
+      const found = name === "aging" ? age(minutes, stop.signal) : soakLayout(name, minutes, stop.signal);
+      for await (const finding of found) findings.push(finding);
     } catch (error) {
       findings.push({
         what: "the run",
@@ -73,9 +77,9 @@ export async function soak(minutes: number): Promise<Finding[]> {
         goal: { text: "completes", isMet: false },
       });
     }
-    return findings.map((finding) => ({ ...finding, what: `${layout}: ${finding.what}` }));
+    return findings.map((finding) => ({ ...finding, what: `${name}: ${finding.what}` }));
   };
-  return (await Promise.all([run("single slot"), run("137 slots")])).flat();
+  return (await Promise.all(SOAKS.filter((name) => soaks.includes(name)).map(run))).flat();
 }
 
 async function* soakLayout(layout: Layout, minutes: number, stop: AbortSignal): AsyncGenerator<Finding> {
