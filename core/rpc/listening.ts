@@ -6,6 +6,7 @@ import { quietly } from "../platform/errors.ts";
 import type { Cancel, Log } from "../platform/ports.ts";
 import { systemClock } from "../platform/system.ts";
 import { Trouble } from "../platform/troubles.ts";
+import { strangers } from "./strangers.ts";
 
 /**
  * The number of connections that the kernel queues for a listener. A pool opens all of its own at once, and one that
@@ -46,6 +47,8 @@ export function isAdmitted(socket: Socket, kind: PortKind, refusal?: Uint8Array)
   const release = descriptors().admit(kind, () => socket.destroy());
   if (release !== undefined) {
     socket.once("close", release);
+    // A front end bounds its own connections.
+    if (kind === "other") strangers().add(socket);
     return true;
   }
   if (refusal === undefined) socket.destroy();

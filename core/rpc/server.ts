@@ -50,7 +50,7 @@ import {
 import { DIRECT_PATHS } from "./frames.ts";
 import { http2Entrance } from "./http2_server.ts";
 import { LocalStream } from "./local_stream.ts";
-import { asBuffer, asBytes, encodeMessage, kv } from "./messages.ts";
+import { asBuffer, asBytes, encodeMessage, kv, routing } from "./messages.ts";
 import { channelOptions, SLOW_KEEPALIVE, type TransportOptions } from "./options.ts";
 import { isEncrypted } from "./plain_sockets.ts";
 import {
@@ -65,6 +65,7 @@ import {
 } from "./server_stream.ts";
 import { cluster } from "./server_messages.ts";
 import { PLAIN_HEADER } from "./session_guard.ts";
+import { strangers } from "./strangers.ts";
 import type { ServerWire } from "./wire.ts";
 import { DEFAULT_USER, parseActingToken, parseLoaderToken, trustedClaims } from "../platform/password.ts";
 import type { LineCall, LineReply } from "../../proto/gen/kv/v1/cluster.ts";
@@ -250,6 +251,8 @@ export class RpcServer implements Services {
     const connections = await acceptConnections(address, {
       grpc: http2Entrance(this.#grpc, this.options, {
         isUser: (header) => this.#isUser(header),
+        isLoggedIn: (header, socket) =>
+          this.#admits(this.#claimsAt(socket, bearerToken(header)), routing.status.path),
         isStreaming: (path) => this.#streamHandlers.has(path),
       }),
       direct: (socket) => this.#serveDirect(socket),
@@ -353,7 +356,8 @@ export class RpcServer implements Services {
       const begin = isPlain || DIRECT_PATHS.has(path) ? this.#direct.get(path) : undefined;
       const { localAddress: host = "", localPort: port = 0, remoteAddress, remotePort } = socket;
       if (begin === undefined) return wire.cancel(unknownMethod(joinAddress({ host, port })));
-      const claims = this.#claimsWith(token, () => trustedCertificate(socket as TLSSocket), isPlain);
+      const claims = this.#claimsAt(socket, token);
+      if (this.#admits(claims, routing.status.path)) strangers().remove(socket);
       begin(wire, { connection: `${remoteAddress}:${remotePort}`, claims });
     });
   }
@@ -378,6 +382,10 @@ export class RpcServer implements Services {
       () => call.getAuthContext().sslPeerCertificate,
       call.metadata.get(PLAIN_HEADER).length > 0,
     );
+  }
+
+  #claimsAt(socket: Socket, token: string | undefined): Claims {
+    return this.#claimsWith(token, () => trustedCertificate(socket as TLSSocket), !isEncrypted(socket));
   }
 
   #claimsWith(shown: string | undefined, certificate: () => PeerCertificate, isPlain = false): Claims {
@@ -412,8 +420,12 @@ export class RpcServer implements Services {
   }
 
   #isUser(authorization: string): boolean {
+    return this.#admits({ isMember: false, user: undefined, token: bearerToken(authorization) }, kv.get.path);
+  }
+
+  #admits(claims: Claims, path: string): boolean {
     try {
-      this.access.admit({ isMember: false, user: undefined, token: bearerToken(authorization) }, kv.get.path);
+      this.access.admit(claims, path);
       return true;
     } catch {
       return false;

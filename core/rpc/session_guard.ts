@@ -15,6 +15,7 @@ import { trackGrpcBuffers } from "./buffers.ts";
 import { Status } from "./errors.ts";
 import { health } from "./server_messages.ts";
 import { isEncrypted } from "./plain_sockets.ts";
+import { strangers } from "./strangers.ts";
 
 /**
  * The unary calls that a connection may have in flight. The server announces the limit (SETTINGS_MAX_CONCURRENT_STREAMS),
@@ -63,6 +64,8 @@ export const PLAIN_HEADER = "kv-plain";
 export interface StreamClassifier {
   /** Whether this value of an authorization header has a user's token. */
   isUser(authorization: string): boolean;
+  /** Whether a call with this authorization header on this connection has a valid login, or needs none. */
+  isLoggedIn(authorization: string, socket: Socket): boolean;
   /** Whether calls of this method stay open. */
   isStreaming(path: string): boolean;
 }
@@ -89,6 +92,7 @@ export class SessionGuard {
   #wasted = 0;
   #wastedAtMs = 0;
   #isDraining = false;
+  #isStranger = true;
 
   constructor(
     private readonly session: ServerHttp2Session,
@@ -133,6 +137,10 @@ export class SessionGuard {
     if (this.classifier.isStreaming(path)) {
       this.#streaming++;
       stream.once("close", () => this.#streaming--);
+    }
+    if (this.#isStranger && this.classifier.isLoggedIn(headers.authorization ?? "", this.socket)) {
+      this.#isStranger = false;
+      strangers().remove(this.socket);
     }
     if (this.#isAnonymous && !this.classifier.isUser(headers.authorization ?? "")) return;
     const forStreams = LIMIT_STEP * Math.ceil(Math.min(this.#streaming, CONNECTION_STREAMS_MAX) / LIMIT_STEP);
