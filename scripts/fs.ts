@@ -1,12 +1,7 @@
 /**
- * The functions of the standard library's `fs` that kv uses, over Deno's own calls: the npm edition of the library has no
+ * The function of the standard library's `fs` that kv uses, over Deno's own calls: the npm edition of the library has no
  * `fs`. With `jsr:@std/fs` in deno.json this file can go.
  */
-
-/** Creates the directory and its parents if they are missing. */
-export function ensureDirSync(path: string): void {
-  Deno.mkdirSync(path, { recursive: true });
-}
 
 /** Whether anything exists at the path. A path that may not be examined counts as existing, so that its use says why. */
 export function existsSync(path: string): boolean {

@@ -16,9 +16,12 @@ const pageCache = new PageCache(systemClock);
 const SYSTEM_ENTRY =
   /^(@eaDir|@tmp|#recycle|#snapshot|lost\+found|Thumbs\.db|desktop\.ini|\.(DS_Store|AppleDouble|snapshot|@.*|_.*|nfs.*))$/;
 
-/** The file system of the machine. */
+const PRIVATE_FILE = 0o600;
+const PRIVATE_DIRECTORY = 0o700;
+
+/** The file system of the machine. What it creates is private to the process's user. */
 export const systemDisk: Disk = {
-  open(path, create, mode = 0o666): DiskFile {
+  open(path, create, mode = PRIVATE_FILE): DiskFile {
     return attempt(path, `cannot open the file`, () => {
       const options = {
         read: true,
@@ -48,7 +51,11 @@ export const systemDisk: Disk = {
   prefetch: (path, offset, bytes) => pageCache.prefetch(() => readAndDrop(path, offset, bytes)),
   isCold: () => pageCache.isCold,
   makeDirectory: (path) =>
-    attempt(path, "cannot create the directory", () => Deno.mkdirSync(path, { recursive: true })),
+    attempt(
+      path,
+      "cannot create the directory",
+      () => Deno.mkdirSync(path, { recursive: true, mode: PRIVATE_DIRECTORY }),
+    ),
   rename: (from, to) => attemptAsync(to, `cannot rename ${from}`, () => Deno.rename(from, to)),
   renameNow: (from, to) => attempt(to, `cannot rename ${from}`, () => Deno.renameSync(from, to)),
   remove: (path) => attempt(path, "cannot remove", () => removeFile(path)),
@@ -211,7 +218,7 @@ function lockedFile(directory: string, warn: (message: string) => void): Deno.Fs
   warn(
     `this file system cannot lock the directory ${directory}: ${path} is locked instead. Never delete that file`,
   );
-  return lockedOr(Deno.openSync(path, { write: true, create: true }));
+  return lockedOr(Deno.openSync(path, { write: true, create: true, mode: PRIVATE_FILE }));
 }
 
 function lockedOr(file: Deno.FsFile): Deno.FsFile | "locked" {

@@ -161,7 +161,7 @@ export interface DiskFile {
 export interface Disk {
   /**
    * Opens for reading and writing. `create`: "never" fails with not-found, "new" fails with exists. `mode`
-   * has the permissions of a new file.
+   * has the permissions of a new file, which by default only the process's user can read.
    */
   open(path: string, create: "never" | "new" | "if-missing", mode?: number): DiskFile;
   /** Names in the directory, sorted; `not-found` if there is no such directory. */

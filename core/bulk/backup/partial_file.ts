@@ -4,8 +4,6 @@ import type { BackupOutput } from "./writer.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
 import { DiskError, type DiskFile, type World } from "../../platform/ports.ts";
 
-const OWNER_ONLY = 0o600;
-
 /**
  * A backup's file, under a temporary name until it is complete. Disposing of it before {@link PartialFile.finish} has
  * resolved removes it.
@@ -60,7 +58,7 @@ export class PartialFile implements BackupOutput, Disposable {
 
   #create(): DiskFile {
     try {
-      return this.world.disk.open(this.#temporary, "new", OWNER_ONLY);
+      return this.world.disk.open(this.#temporary, "new");
     } catch (cause) {
       const isMissing = cause instanceof DiskError && cause.fault === "not-found";
       const why = isMissing ? `there is no directory ${this.directory}` : messageOf(cause);

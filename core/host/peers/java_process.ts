@@ -10,7 +10,7 @@ import { readLines } from "../../platform/text_input.ts";
  * A shell script that runs a command, and kills it when standard input ends, as it does if kv is killed. That is safe,
  * since ZooKeeper fsyncs before it replies.
  */
-const TIED_TO_STDIN = `exec 3<&0 2>&1
+const TIED_TO_STDIN = `umask 077; exec 3<&0 2>&1
 "$@" 3<&- & command=$!
 { read -r _ <&3; kill -9 $command; } >/dev/null 2>&1 & watcher=$!
 wait $command; code=$?

@@ -21,7 +21,7 @@ export function holdDirectory(plan: Plan): Cancel {
   }
   try {
     systemDisk.makeDirectory(dir);
-    Deno.mkdirSync(directory, { recursive: true, mode: 0o700 });
+    systemDisk.makeDirectory(directory);
     systemDisk.syncDirectoryNow(dir);
     return systemDisk.lock(directory, () => {});
   } catch (error) {

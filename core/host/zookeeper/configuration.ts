@@ -44,7 +44,7 @@ export function writeConfiguration(
     Deno.writeTextFileSync(`${directory}/${name}`, text, { mode: 0o600 });
     return `${directory}/${name}`;
   };
-  Deno.mkdirSync(`${directory}/data`, { recursive: true });
+  Deno.mkdirSync(`${directory}/data`, { recursive: true, mode: 0o700 });
   write("data/myid", `${id}\n`);
   const pems = tls === undefined ? undefined : pemsIn(tls);
   const stores = pems &&

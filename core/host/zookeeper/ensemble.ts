@@ -1,9 +1,11 @@
 /** A ZooKeeper ensemble on this machine, for `kv up --zookeeper`, `scripts/zk` and the tests. */
 
-import { ensureDirSync, existsSync } from "@std/fs";
+import { existsSync } from "@std/fs";
 import { resolve } from "node:path";
 import { poll, type ServerMode, ZooKeeperServer } from "./server.ts";
 import { javaCommand } from "./java.ts";
+import { tighten } from "../../platform/private_files.ts";
+import { stderrLog } from "../../platform/system.ts";
 import { listenError } from "../../rpc/port_trial.ts";
 
 const QUORUM_MS = 90_000;
@@ -80,8 +82,11 @@ export class Ensemble {
   async start(ids: readonly number[] = this.servers.map(({ id }) => id)): Promise<void> {
     const wanted = ids.map((id) => this.server(id));
     for (const server of wanted) if (!server.process) this.#expectFree(server);
-    ensureDirSync(this.directory);
-    Deno.writeTextFileSync(`${this.directory}/ensemble.json`, JSON.stringify(this.shape) + "\n");
+    Deno.mkdirSync(this.directory, { recursive: true, mode: 0o700 });
+    tighten(this.directory, stderrLog("warn", "zookeeper"), (name) => /^(\d+|ensemble\.json)$/.test(name));
+    Deno.writeTextFileSync(`${this.directory}/ensemble.json`, JSON.stringify(this.shape) + "\n", {
+      mode: 0o600,
+    });
     for (const server of wanted) server.start(await javaCommand(server.directory), this.servers);
     const ready = await poll(QUORUM_MS, async () => {
       for (const server of wanted) {

@@ -79,7 +79,9 @@ export async function javaCommand(logDirectory: string): Promise<JavaCommand> {
  */
 export function serverArguments({ args }: JavaCommand, configurationPath: string): string[] {
   const path = `${dirname(configurationPath)}/java.security`;
-  Deno.writeTextFileSync(path, "networkaddress.cache.ttl=0\nnetworkaddress.cache.negative.ttl=0\n");
+  Deno.writeTextFileSync(path, "networkaddress.cache.ttl=0\nnetworkaddress.cache.negative.ttl=0\n", {
+    mode: 0o600,
+  });
   return [`-Djava.security.properties=${path}`, ...args, configurationPath];
 }
 

@@ -55,7 +55,9 @@ export class ZooKeeperServer {
     const configuration = writeConfiguration(this, peers);
     const [program, ...args] = purgingServer(command, configuration);
     const identity = startDetached(program!, args, this.logPath);
-    Deno.writeTextFileSync(`${this.directory}/pid`, `${identity.pid} ${identity.startTicks}\n`);
+    Deno.writeTextFileSync(`${this.directory}/pid`, `${identity.pid} ${identity.startTicks}\n`, {
+      mode: 0o600,
+    });
   }
 
   signal(name: Deno.Signal): void {
@@ -163,9 +165,9 @@ export function signal(identity: ProcessIdentity, name: Deno.Signal): void {
   }
 }
 
-/** Starts a program that outlives this process. Its output is appended to the file `log`. */
+/** Starts a program that outlives this process. Its output is appended to the file `log`, and its files are private. */
 export function startDetached(program: string, args: readonly string[], log: string): ProcessIdentity {
-  const script = 'log=$1; shift; exec "$@" >>"$log" 2>&1 </dev/null';
+  const script = 'umask 077; log=$1; shift; exec "$@" >>"$log" 2>&1 </dev/null';
   const child = new Deno.Command("sh", {
     args: ["-c", script, "sh", log, program, ...args],
     stdin: "null",
