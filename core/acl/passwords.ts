@@ -1,5 +1,5 @@
 /**
- * The passwords of the default user, which the ring has for all ports of `kv server`.
+ * The passwords of the default user, which the ring has for all ports of its servers.
  *
  * A _requirepass_ is a password that a machine holds, because it is configured with it or CONFIG SET has given it. While
  * the stored rules of the default user name no password, the user has these.
@@ -15,6 +15,9 @@ import type { Password, User } from "../../proto/gen/kv/v1/ring.ts";
 
 /** The part of a ring that says who can log in. */
 export type LoginState = Pick<Ring, "users" | "passwords">;
+
+/** The holder of a requirepass that no member has. Such a password expires when a member gets a later one. */
+export const NO_MEMBER = "no member";
 
 /** What the ring stores of a password, which is given as a binary string. */
 export function passwordOf(password: string): Password {
@@ -167,12 +170,14 @@ export function withConfigured(
     (acl.passwords.has(password.hash) || before.some(({ hash }) => hash === password.hash));
   const moves = isChanged || isFirst || (isValid && !holdsOne);
   const all = moves ? heldBy(before, machine, password) : before;
-  const ended = endedAmong(
-    ring,
-    all,
-    isChanged ? before.find((each) => each.machines.includes(machine)) : undefined,
-  );
+  const left = isChanged ? before.find((each) => each.machines.includes(machine)) : undefined;
+  const ended = endedAmong(ring, all, left);
   if (!moves && ended.length === 0) return ring;
+
+  const isOpened = acl.takesAnyPassword && all.every((each) => ended.includes(each) || !isRequirepass(each));
+  if (left !== undefined && isOpened && !declaresDefault && membersOf(ring).length > 1) {
+    return keeping(ring, left);
+  }
 
   // A setting that is merely removed leaves the user's rules as they are, or it could open the server.
   if (!acl.takesAnyPassword && !declaresDefault && password !== undefined) {
@@ -188,6 +193,20 @@ export function withConfigured(
     ...stored &&
       { users: known(ring.users, "the users").map((user) => user === stored ? acl.toUser() : user) },
     passwords: { isRequired: kept.length > 0, known: kept },
+  };
+}
+
+/**
+ * Returns the ring in which the default user keeps the password that the last machine has given up. A lost variable or
+ * Secret must not open a cluster; a command can.
+ */
+function keeping(ring: Ring, password: Password): Ring {
+  const edit = { name: DEFAULT_USER, rules: [`#${password.hash}`], initial: OPEN_DEFAULT };
+  const users = withUserChange(ring.users ?? [], editing([edit]));
+  return {
+    ...ring,
+    ...typeof users !== "string" && { users },
+    passwords: { isRequired: true, known: [{ ...password, machines: [NO_MEMBER] }] },
   };
 }
 

@@ -20,7 +20,7 @@ import { KvError, quietly, reasonOf } from "../platform/errors.ts";
 import { DEFAULT_USER, hashOfPassword } from "../platform/password.ts";
 import type { Cancel, Disk } from "../platform/ports.ts";
 import { historyOf } from "../ring/login_history.ts";
-import type { Ring } from "../ring/ring.ts";
+import { membersOf, type Ring } from "../ring/ring.ts";
 import type { ChangeUserRequest, ConfiguredPassword } from "../../proto/gen/kv/v1/admin.ts";
 import type { SavedLogins, User } from "../../proto/gen/kv/v1/ring.ts";
 
@@ -143,6 +143,9 @@ export class DeclaredUsers {
     const start = this.#startAfter(this.#recorded());
     const { choice, isPasswordStored } = await this.#store(parts, start);
     this.#warnOfOverruled(parts, choice);
+    if (start.before?.password !== undefined && start.now.password === undefined) {
+      warnOfRemovedPassword(parts);
+    }
     const overruled = new Set(isAlone ? choice.overruled : []);
     const record = () => recordIfPossible(parts, () => this.#write({ ...start.now, overruled }));
     const isPending = isChange(start, choice) && !isPasswordStored;
@@ -291,6 +294,13 @@ export class DeclaredUsers {
  */
 function isChange({ isAlone, before }: Start, { takesPassword }: LoginChoice): boolean {
   return takesPassword && (isAlone || before !== undefined);
+}
+
+function warnOfRemovedPassword(parts: ServerParts): void {
+  const effect = membersOf(ringOf(parts)).length > 1
+    ? 'The cluster still needs one. To let everybody in, restart all servers without it, and send CONFIG SET requirepass ""'
+    : "Clients now need none, unless the rules of the user default ask for one";
+  parts.log("warn", `this server has started without the password of its last start. ${effect}`);
 }
 
 function isTemporary(error: KvError): boolean {
