@@ -96,7 +96,7 @@ Routine:
                  is 0 for yes and 1 for no
   rebalance      gives every data node the same number of slots, also when nodes join or leave later.
                  kv plan rebalance shows what will move; --undo reverts it
-  rotate-secret  gives the machines of kv server --peers a new secret. Run it after you have revoked
+  rotate-secret  gives the servers of the cluster a new secret. Run it after you have revoked
                  a leaked password of a cluster without TLS. Clients continue
   require-tls    ends the transition to TLS for good, once all servers have --tls-transition: closes
                  their plain connections, and renews their secrets. Redis clients continue

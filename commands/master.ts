@@ -20,6 +20,11 @@ has become the active one. SIGINT, SIGTERM or SIGHUP stops it.`,
       "the address of this server; :9666 is port 9666 of this machine, HOST: takes a free port",
       { default: ":9666" },
     ),
+    flag(
+      "data DIR",
+      "where to keep the servers' secret if the cluster has a password (default: below ~/.local/state/kv/masters)",
+      { isRare: true },
+    ),
     ...serverFlags,
   ],
   async run(context) {
@@ -27,12 +32,19 @@ has become the active one. SIGINT, SIGTERM or SIGHUP stops it.`,
     const options = await serverOptions(context, "master");
     const master = new Master({
       ...options,
+      renewSecret: options.rotateSecret,
       archiver: await archiverOf(context.config, options.world),
       checkFounding: () => checkArchiveIsEmpty(context.config, "master"),
     });
-    return await serve(master, context, options.world, async () => {
+    return await serve(master, context, options, async (tasks) => {
       await master.start();
       announceMaster(master, ignoringOutputErrors(context.io));
+      const { world, config, credentials } = options;
+      if (credentials?.configured === undefined) return;
+      const { connectAsServer } = await import("../core/host/separate_login.ts");
+      const { announceMasterPassword } = await import("../core/server/separate_password.ts");
+      const connect = () => connectAsServer(master.address, config, credentials);
+      tasks.push(announceMasterPassword({ ...world, connect }, credentials));
     });
   },
 };

@@ -25,7 +25,7 @@ export const redisCommand: Command = {
 address. It prints "ready redis ADDR" when it listens. It keeps no data, and SIGINT or SIGTERM
 stops it after the commands in flight.
 With --tls the port speaks TLS, and clients send the token of a user as their password. Without it,
-the environment variable KV_REDIS_PASSWORD can set a password.`,
+the environment variable KV_REDIS_PASSWORD can set a password, which guards --http too.`,
   examples: [
     "kv redis --listen :6379 --addr :9666",
     "kv redis --addr db1,db2 --tls certs/node --listen 0.0.0.0:6379",

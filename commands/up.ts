@@ -12,12 +12,14 @@ import {
 import { ignoringOutputErrors, stopSignal } from "./framework/io.ts";
 import type { Monitor } from "../core/host/monitor/http.ts";
 import { announcePage } from "./process/announce.ts";
-import { openMonitor } from "./process/monitor.ts";
+import { loginOf, openMonitor } from "./process/monitor.ts";
 import { checkFlags, directoryOf, holdDirectory, howToReach, planOf, StartedCluster } from "./up/cluster.ts";
+import { credentialsOf } from "./up/login.ts";
 import { checkRedis, openRedis } from "./up/redis.ts";
 import { REDIS_PORT } from "./redis/address.ts";
 import { Shell } from "./shell/lines.ts";
 import { pendingScript, runScript } from "./shell/script.ts";
+import { connectAsServer } from "../core/host/separate_login.ts";
 import type { Address } from "../core/platform/ports.ts";
 import { systemClock } from "../core/platform/system.ts";
 import type { Line } from "../core/platform/text_input.ts";
@@ -97,7 +99,7 @@ async function open(context: Context): Promise<number> {
   const signal = stopSignal(io, ["SIGINT", "SIGTERM", "SIGHUP"]);
   const say = (line: string) => io.stdinIsTerminal && io.err(line);
   say(`starting a cluster in the directory ${plan.directory}`);
-  const started = new StartedCluster();
+  const started = new StartedCluster(credentialsOf(plan, flags.boolean("zookeeper")));
   const running = { ...context, config: plan.config };
   let reachableAt: readonly Address[] = [];
   let page: Monitor | undefined;
@@ -116,7 +118,7 @@ async function open(context: Context): Promise<number> {
     reachableAt = masters;
     announcePage(await ensurePage(), io);
     if (redisLine !== undefined) io.err(redisLine);
-    return await Promise.race([run(running, masters, signal, script), started.failed]);
+    return await Promise.race([run(running, started, masters, signal, script), started.failed]);
   } finally {
     say(`stopping the cluster; its data stays in ${plan.directory}`);
     await started.stop();
@@ -129,8 +131,16 @@ async function openPage(
   started: StartedCluster,
   cluster: () => readonly Address[],
 ): Promise<Monitor | undefined> {
+  const { credentials, servers } = started;
+  const login = loginOf(context.config, credentials);
   const open = (typed: Record<string, unknown>) =>
-    openMonitor({ ...context, flags: new FlagValues(upCommand.flags, typed) }, started.servers, cluster);
+    openMonitor(
+      { ...context, flags: new FlagValues(upCommand.flags, typed) },
+      servers,
+      cluster,
+      undefined,
+      login,
+    );
   const isNamed = context.typed["http"] !== undefined;
   const monitor = await open(context.typed).catch((error) =>
     isNamed ? Promise.reject(error) : open({ http: "127.0.0.1:" })
@@ -145,6 +155,7 @@ async function openPage(
  */
 async function run(
   context: Context,
+  { credentials }: StartedCluster,
   masters: readonly Address[],
   signal: Promise<unknown>,
   script: Script,
@@ -155,7 +166,9 @@ async function run(
   const lines = await Promise.race([script, signal.then(() => undefined)]);
   if (lines === undefined && !io.stdinIsTerminal) return await done;
   const addresses = masters.join(",");
-  const client = await connect(addresses, config.tls);
+  // The shell is the operator's, and no change of the password shuts it out.
+  const client =
+    await (credentials ? connectAsServer(addresses, config, credentials) : connect(addresses, config.tls));
   const shell = new Shell({ client, config, addresses }, commands);
   try {
     if (lines !== undefined) return await Promise.race([done, runScript(shell, lines, io)]);

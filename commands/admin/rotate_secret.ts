@@ -1,4 +1,4 @@
-/** `kv admin rotate-secret`: gives the machines of `kv server --peers` a new secret. */
+/** `kv admin rotate-secret`: gives the servers of a cluster a new secret. */
 
 import { type Context, ExitCode, printOutcome } from "../framework/command.ts";
 

@@ -4,6 +4,8 @@ import { archiveOf } from "../../core/host/archiver.ts";
 import type { Context } from "../framework/command.ts";
 import type { Monitor, ServerLogin } from "../../core/host/monitor/http.ts";
 import type { Monitored } from "../../core/host/monitor/sources.ts";
+import type { Credentials } from "../../core/cluster/credentials.ts";
+import { passwordOfEnvironment } from "../../core/platform/password.ts";
 import { parseAddress } from "../../core/platform/address.ts";
 import type { Certificates } from "../../core/tls/certificates.ts";
 import type { Address } from "../../core/platform/ports.ts";
@@ -33,6 +35,14 @@ export async function openMonitor(
     monitor?.isReady() ?? areReady(servers.map((each) => sourceOf(each, certificates)), cluster);
   await reportHealthAt(paths, isReady, context.io);
   return monitor;
+}
+
+/** Returns the login for the HTTP port of a process other than `kv server`. With TLS, its servers check each token. */
+export function loginOf(
+  { tls }: Context["config"],
+  credentials: Credentials | undefined,
+): ServerLogin | undefined {
+  return credentials && { credentials, password: tls === "off" ? passwordOfEnvironment() : undefined };
 }
 
 async function openHttp(

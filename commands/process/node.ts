@@ -7,7 +7,8 @@ import { redisAddress } from "../redis/address.ts";
 import { directiveFlags, sentinelPortFlag, shardPortFlag } from "../redis/flags.ts";
 import type { RedisPort } from "../../core/host/redis/port.ts";
 import type { DataNode } from "../../core/node/data_node.ts";
-import { zookeeper } from "../../core/host/world.ts";
+import type { Credentials } from "../../core/cluster/credentials.ts";
+import { passwordOfEnvironment } from "../../core/platform/password.ts";
 import { announceNode } from "./announce.ts";
 import { serve, type Server, serverOptions } from "./serve.ts";
 
@@ -33,9 +34,12 @@ export async function runNode(context: Context, role: NodeRole): Promise<number>
   const directory = context.flags.required("data");
   const { DataNode } = await import("../../core/node/data_node.ts");
   const { Directories } = await import("../../core/server/directories.ts");
-  const redis = await redisPortOf(context);
+  const { tightenNode } = await import("../../core/platform/private_files.ts");
+  const { connectAsServer } = await import("../../core/host/separate_login.ts");
+  const { applyNodePassword } = await import("../../core/server/separate_password.ts");
   const options = await serverOptions(context, role);
-  const { world } = options;
+  const { world, config, credentials } = options;
+  const redis = await redisPortOf(context, credentials);
   const node = new DataNode({
     ...options,
     directory,
@@ -45,20 +49,30 @@ export async function runNode(context: Context, role: NodeRole): Promise<number>
   });
   const io = ignoringOutputErrors(context.io);
   announceNode(node, io);
-  return await serve(redis === undefined ? node : withRedis(node, redis), context, world, async () => {
+  return await serve(redis === undefined ? node : withRedis(node, redis), context, options, async (tasks) => {
     await redis?.checkAddress();
     redis?.listenSoon();
     using directories = await Directories.check(world, context.config, [directory]);
-    await directories.join(await zookeeper(context.config, world), "wait");
+    await directories.join(options.unmigrated, "wait");
+    tightenNode(directory, world.log);
     await node.start();
-    if (redis === undefined || node.hasLeft) return;
+    if (node.hasLeft) return;
+    if (credentials !== undefined) {
+      const connect = () => connectAsServer(node.address, config, credentials);
+      const parts = { ...world, node, directory, isAlone: false, connect, tell: io.err };
+      tasks.push(await applyNodePassword(parts, credentials, passwordOfEnvironment()));
+    }
+    if (redis === undefined) return;
     await redis.open([node.address], new Map([[node.address, world.transport]]));
     io.out(`ready redis ${redis.address}\n`);
   });
 }
 
 /** Creates the Redis port that --redis asks for, but does not open it yet. */
-async function redisPortOf({ flags, config, typed }: Context): Promise<RedisPort | undefined> {
+async function redisPortOf(
+  { flags, config, typed }: Context,
+  credentials: Credentials | undefined,
+): Promise<RedisPort | undefined> {
   const text = flags.text("redis");
   if (text === undefined) {
     const names = [sentinelPortFlag, shardPortFlag, ...directiveFlags].map(({ name }) => name);
@@ -72,6 +86,7 @@ async function redisPortOf({ flags, config, typed }: Context): Promise<RedisPort
   return new (await import("../../core/host/redis/port.ts")).RedisPort({
     address,
     config,
+    credentials,
     directives,
     sentinelPort,
     shardPort,

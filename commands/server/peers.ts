@@ -13,7 +13,7 @@ import type { Coordination, Machine } from "../../core/server/machine.ts";
 import type { Started } from "../../core/server/started.ts";
 import { refuseTyped, UsageError } from "../framework/command.ts";
 import { mayBePlain, unprotectedAdvice } from "../../core/host/transition.ts";
-import { realWorld, zookeeper } from "../../core/host/world.ts";
+import { realWorld, sharedZookeeper } from "../../core/host/world.ts";
 import { boundHost } from "../../core/frontend/config/values.ts";
 import { VOTERS_MIN } from "../../core/membership/voters.ts";
 import { VOTER_ID_MAX } from "../../core/membership/zookeeper.ts";
@@ -142,7 +142,9 @@ async function joinOwnEnsemble(plan: ServerContext, peers: Peers, started: Start
 
 async function joinGivenEnsemble(plan: ServerContext, peers: Peers, started: Started): Promise<Coordination> {
   const { config, directory, credentials } = plan;
-  const world = await realWorld(config, "zookeeper");
-  const coordinator = await zookeeper(config, world);
-  return await joinEnsemble({ world, config, directory, credentials, coordinator, peers }, started);
+  const world = await realWorld(config, "zookeeper", credentials);
+  started.add(() => Promise.resolve(world.transport.close()));
+  const save = () => credentials.secrets.save(world.disk, directory);
+  const shared = await sharedZookeeper(config, world, { credentials, mayClose: true, save });
+  return await joinEnsemble({ world, config, directory, credentials, ...shared, peers }, started);
 }

@@ -46,6 +46,7 @@ import { splitAddress } from "../../core/platform/address.ts";
 import { known } from "../../core/platform/assert.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
 import type { Address, Log } from "../../core/platform/ports.ts";
+import { tighten } from "../../core/platform/private_files.ts";
 import { shellWord } from "../../core/platform/shell_word.ts";
 import { stderrLog } from "../../core/platform/system.ts";
 import type { Machine } from "../../core/server/machine.ts";
@@ -78,6 +79,7 @@ export async function runServer(context: Context): Promise<number> {
   files.dumpFile?.removeUnfinished();
   cleanup.defer(() => files.dumpFile?.removeUnfinished());
   openLog(plan);
+  tighten(plan.directory, stderrLog(plan.config.logLevel, "server"));
   cleanup.defer(writePid(plan));
   for (const line of plan.remarks) plan.io.err(line);
   cleanup.defer(() => server.stop());
@@ -238,9 +240,9 @@ function redisPortOf(
     sentinelPort: plan.sentinelPort,
     shardPort: plan.flags.integer("shard-port"),
     hasOthers: !isAlone,
+    credentials,
     server: {
       password,
-      credentials,
       parameters,
       endpoints: { data: dataEndpoint(plan, machine), cluster: clusterEndpoint(plan, machine) },
       declared: users.declared.logins,

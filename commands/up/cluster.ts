@@ -1,10 +1,12 @@
 /** The plan of `kv up`: its servers with their addresses and directories, the checks before they start, and their order. */
 
+import type { Credentials } from "../../core/cluster/credentials.ts";
 import type { NodeRole } from "../../core/cluster/registry.ts";
 import { layoutSetting } from "../../core/platform/limits.ts";
 import { type Context, type FlagValues, refuseTyped } from "../framework/command.ts";
 import type { Io } from "../framework/io.ts";
 import { ensureCertificates } from "../../core/host/ca/directory.ts";
+import { tighten, tightenNode } from "../../core/platform/private_files.ts";
 import type { Directories } from "../../core/server/directories.ts";
 import type { Monitored } from "../../core/host/monitor/http.ts";
 import { serverAddress } from "../process/address.ts";
@@ -211,7 +213,7 @@ export function holdDirectory(directory: string): Cancel {
 
 /**
  * Checks the directories of all nodes, against the ring if that is known already. Only if nothing is refused, it makes
- * the first change in the cluster's directory: it creates the certificates.
+ * the first changes in the cluster's directory: it makes kv's files private, and creates the certificates.
  */
 export async function checkDirectories(plan: Plan, ring?: Ring): Promise<Directories> {
   const { Directories } = await import("../../core/server/directories.ts");
@@ -221,6 +223,8 @@ export async function checkDirectories(plan: Plan, ring?: Ring): Promise<Directo
     await Directories.check(world, plan.config, plan.present.map(({ directory }) => directory)),
   );
   if (ring !== undefined) directories.checkRing(ring);
+  for (const { directory } of plan.present) tightenNode(directory, world.log);
+  tighten(`${plan.directory}/coordinator`, world.log);
   if (plan.makesCertificates) ensureCertificates(`${plan.directory}/certs`);
   onError.move();
   return directories;
@@ -251,6 +255,11 @@ export class StartedCluster extends Started {
   readonly servers: Monitored[] = [];
   /** The transports of the nodes that run in this process, by address. */
   readonly nodes = new Map<Address, ServerTransport>();
+
+  /** Takes the credentials that all parts in this process share. */
+  constructor(readonly credentials?: Credentials) {
+    super();
+  }
 
   override start(server: Master | DataNode): Promise<void> {
     this.servers.push(server);

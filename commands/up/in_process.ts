@@ -5,7 +5,7 @@ import { archiverOf, checkArchiveIsEmpty } from "../../core/host/archiver.ts";
 import { announceMaster, announceNode } from "../process/announce.ts";
 import { realWorld } from "../../core/host/world.ts";
 import { checkDirectories, type Checked, type Plan, type StartedCluster, startNodes } from "./cluster.ts";
-import { Credentials } from "../../core/cluster/credentials.ts";
+import type { Credentials } from "../../core/cluster/credentials.ts";
 import { pathsBelow } from "../../core/cluster/registry.ts";
 import type { Coordinator } from "../../core/coordination/coordinator.ts";
 import { EmbeddedCoordinator, readSavedNode } from "../../core/coordination/embedded.ts";
@@ -14,7 +14,6 @@ import { withMigratedRing } from "../../core/upgrade/ring.ts";
 import { DataNode } from "../../core/node/data_node.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
 import { KvError } from "../../core/platform/errors.ts";
-import { passwordOfEnvironment } from "../../core/platform/password.ts";
 import type { Address } from "../../core/platform/ports.ts";
 import { membersOf, type Ring } from "../../core/ring/ring.ts";
 import { routing } from "../../core/rpc/messages.ts";
@@ -35,7 +34,7 @@ export async function startInProcess(
   const saved = readSavedNode(systemDisk, directory, pathsBelow(plan.config.root).ring);
   const ring = saved && parseRing(saved.data);
   using directories = await checkDirectories(plan, ring);
-  const credentials = credentialsOf(plan);
+  const { credentials } = started;
   if (ring !== undefined) await refuseRunningCopy(plan, ring, credentials);
   else if (directories.areNew) await checkArchiveIsEmpty(plan.config, "up");
   await checked();
@@ -66,15 +65,6 @@ export async function startInProcess(
   // Masters stop first. Otherwise they would fail over the nodes, which stop one after the other.
   started.add(async () => void await Promise.all(masters.map((master) => master.stop())));
   return masters.map(({ address }) => address);
-}
-
-/**
- * Returns credentials by which the Redis port's password guards the servers' gRPC ports too. Undefined without a
- * password, and with TLS, where they ask for a login in any case.
- */
-function credentialsOf({ config }: Plan): Credentials | undefined {
-  const password = config.tls === "off" ? passwordOfEnvironment() : undefined;
-  return password === undefined ? undefined : new Credentials(password, false);
 }
 
 /**

@@ -25,6 +25,15 @@ import { SETTINGS } from "../../core/platform/settings.ts";
 import { environment } from "../../core/platform/system.ts";
 import { readLines } from "../../core/platform/text_input.ts";
 import { shellWord } from "../../core/platform/shell_word.ts";
+import { readOperatorPassword, writeOperatorPassword } from "../../core/cluster/operator_password.ts";
+import { pathsBelow, readRing } from "../../core/cluster/registry.ts";
+import { SessionLoop } from "../../core/cluster/session.ts";
+import { separateZookeeper } from "../../core/host/separate_login.ts";
+import { systemDisk } from "../../core/platform/disk.ts";
+import type { Directories } from "../../core/server/directories.ts";
+
+/** How often `kv up` reads the ring, in case that a watch was lost. */
+const RING_POLL_MS = 10_000;
 
 /**
  * Starts a process for each server. Resolves with the masters' addresses when one is active and all nodes are ready,
@@ -38,11 +47,23 @@ export async function startProcesses(
   using directories = await checkDirectories(plan);
   await checked();
   await openEnsemble(plan, started);
-  await directories.join(await zookeeper(plan.config, await realWorld(plan.config, "up")));
+  const wasGuarded = started.credentials?.operatorPassword !== undefined;
+  await joinZookeeper(plan, started, directories);
+  /** Returns the flag for a child's directory. A new child of a guarded cluster finds the secret there. */
+  const dataFlag = (directory: string) => {
+    if (wasGuarded) invite(directory, started);
+    return ["--data", resolve(directory)];
+  };
   const children: Child[] = [];
   const masters: Address[] = [];
   for (const [index, address] of plan.masters.entries()) {
-    const master = spawn(plan, `master${index + 1}`, ["master", "--addr", address], started);
+    const name = `master${index + 1}`;
+    const master = spawn(
+      plan,
+      name,
+      ["master", "--addr", address, ...dataFlag(`${plan.directory}/${name}`)],
+      started,
+    );
     children.push(master);
     masters.push((await master.line("waiting master ")).slice("waiting master ".length));
     // Waiting here makes the first master the active one.
@@ -50,7 +71,7 @@ export async function startProcesses(
   }
   const masterChildren = [...children];
   await startNodes(plan, async ({ name, role, directory }) => {
-    const node = spawn(plan, name, [role, "--addr", "127.0.0.1:", "--data", resolve(directory)], started);
+    const node = spawn(plan, name, [role, "--addr", "127.0.0.1:", ...dataFlag(directory)], started);
     try {
       await node.line("ready ");
       children.push(node);
@@ -64,6 +85,41 @@ export async function startProcesses(
   plan.io.err(processTable(children));
   void reportExits(plan, children, started);
   return masters;
+}
+
+/** Checks the directories against the ring. From then on the credentials follow the cluster's secret and its ring. */
+async function joinZookeeper(
+  { config, directory }: Plan,
+  started: StartedCluster,
+  directories: Directories,
+): Promise<void> {
+  const { credentials } = started;
+  const world = await realWorld(config, "up", credentials);
+  started.add(() => Promise.resolve(world.transport.close()));
+  const { coordinator, sharedSecret } = await separateZookeeper(config, world, credentials, {
+    directory,
+    isNode: false,
+  });
+  await directories.join(coordinator);
+  if (credentials === undefined || sharedSecret === undefined) return;
+  const loop: SessionLoop = new SessionLoop({ world, coordinator, config }, RING_POLL_MS, {
+    async pass(session) {
+      const stored = await readRing(session, pathsBelow(config.root).ring, loop.wake);
+      if (stored !== undefined) credentials.rings.offer(stored.ring);
+    },
+    ended() {},
+  });
+  started.add(() => loop.stop().then(() => sharedSecret.stop()));
+  loop.wake();
+  sharedSecret.start();
+}
+
+/** Leaves the operator's password in a child's directory, unless that has one. */
+function invite(directory: string, { credentials }: StartedCluster): void {
+  const password = credentials?.operatorPassword;
+  if (password === undefined || readOperatorPassword(systemDisk, directory) !== undefined) return;
+  systemDisk.makeDirectory(directory);
+  writeOperatorPassword(systemDisk, directory, password);
 }
 
 function spawn(plan: Plan, name: string, args: readonly string[], started: StartedCluster): Child {
@@ -251,7 +307,8 @@ async function startUnlessReachable(ensemble: Ensemble, { config, io }: Plan): P
 
 /** Tries to open a ZooKeeper session. Resolves with the reason if that fails, and otherwise with undefined. */
 async function unreachable(config: Config): Promise<string | undefined> {
-  const world = await realWorld({ ...config, logLevel: "error" }, "zookeeper");
+  // In a transition to TLS, a session would read the ring, which may need a login.
+  const world = await realWorld({ ...config, logLevel: "error", tlsTransition: "no" }, "zookeeper");
   try {
     const session = await (await zookeeper(config, world)).open();
     await session.close();

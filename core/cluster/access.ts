@@ -95,7 +95,7 @@ class Callers {
 interface Users {
   readonly logins: Logins;
   readonly byName: ReadonlyMap<string, Callers>;
-  /** Redis' user `default` in a `kv server`, with the passwords that log in as it, and its rights. */
+  /** Redis' user `default` in a process with credentials, with the passwords that log in as it, and its rights. */
   readonly serverDefault: { readonly user: User; readonly callers: Callers } | undefined;
   /**
    * The rights of Redis' user `default` when a trusted front end calls on its behalf. It is undefined while no ACL rule
@@ -116,7 +116,8 @@ const ANONYMOUS = new UserRights({ name: "", admin: false, tokenHash: "", rules:
 const ADD_USERS = "An admin adds users with kv user add";
 const AS_OPERATOR =
   `so this port needs the operator's password: set KV_REDIS_PASSWORD to the content of the server's ` +
-  `file kv-server/${OPERATOR_PASSWORD_NAME}. A new machine needs a copy of that file`;
+  `file kv-server/${OPERATOR_PASSWORD_NAME}. With kv up or kv data, that file is in the data directory itself. ` +
+  "A new machine needs a copy of it";
 
 function purposeOf(service: string, audience: string | undefined): Purpose {
   if (service === PEERS_SERVICE) return "peers";
@@ -136,7 +137,7 @@ export class RingAccess implements Access {
    * Starts to follow the users in the rings.
    *
    * @param isCurrent returns false while the server may lack the newest ring, because it is starting or cut off
-   * @param credentials the credentials of the process, if it is a `kv server`
+   * @param credentials the credentials of the process. A process that has only TLS needs none
    */
   constructor(
     rings: RingKeeper,
@@ -218,7 +219,7 @@ export class RingAccess implements Access {
   #withoutLogin(claims: Claims, path: string, audience: string | undefined): Callers {
     const { admitsAsDefault, needsOperator, barrier } = known(
       this.credentials,
-      "only kv server distrusts a caller",
+      "only a process with credentials distrusts a caller",
     );
     const name = parseActingToken(claims.token)?.name ?? DEFAULT_USER;
     const mayBeDefault = admitsAsDefault && name === DEFAULT_USER && audience !== undefined;

@@ -1,4 +1,4 @@
-/** What a `kv server` shows to other machines, and whom it lets in at the gRPC port and its HTTP port. */
+/** What a server shows to the others, and whom it lets in at the gRPC port and its HTTP port. */
 
 import { RingKeeper } from "./rings.ts";
 import { NO_SECRET, Secrets } from "./secrets.ts";
@@ -17,6 +17,8 @@ import {
   tokenOfPassword,
 } from "../platform/password.ts";
 import type { TokenJudge } from "../platform/ports.ts";
+import { allServersLogIn } from "../ring/features.ts";
+import { revocationOf } from "../ring/login_history.ts";
 import type { Password } from "../../proto/gen/kv/v1/ring.ts";
 
 /** What the Redis port asks of its clients, apart from the users and passwords in the ring. */
@@ -40,8 +42,8 @@ export type Purpose = "peers" | "keys" | "other";
 const VOUCHED_TOKEN = /^\^([0-9a-f.]{64,400})\^(.*)$/s;
 
 /**
- * The secrets and passwords of a `kv server`, and its rules for trusting a caller. The master, the node, the front end
- * and the console of one process share one instance.
+ * The secrets and passwords of a process, and its rules for trusting a caller. Its masters, nodes, front end and console
+ * share one instance.
  */
 export class Credentials implements TokenJudge {
   readonly secrets: Secrets;
@@ -55,8 +57,11 @@ export class Credentials implements TokenJudge {
   /** What the Redis port lets a client without a login do, by the ring. */
   #anonymousRights: "all" | "some" | "none" = "all";
   #restrictions: Restrictions = { barrier: undefined, needsLogin: false };
-  readonly #isAlone: boolean;
+  /** Whether the process is the whole cluster, one of its machines, or a separate master or node. */
+  #kind: "alone" | "machine" | "separate";
   #logins: Logins | undefined;
+  /** All that the newest ring decides about tokens, as JSON. */
+  #rules = "";
   readonly #changed = new Listeners<[]>();
   /** Adds a listener, which is called when a token may have become invalid. */
   readonly onChange = this.#changed.add;
@@ -75,7 +80,7 @@ export class Credentials implements TokenJudge {
     firstSecret?: string,
     private readonly invitation?: string,
   ) {
-    this.#isAlone = firstSecret !== undefined;
+    this.#kind = firstSecret === undefined ? "machine" : "alone";
     this.#passwordToken = tokenOfPassword(password);
     this.configured = password === undefined ? undefined : passwordOf(binaryFromText(password));
     this.secrets = new Secrets(firstSecret ?? this.#passwordToken ?? NO_SECRET);
@@ -84,8 +89,15 @@ export class Credentials implements TokenJudge {
     this.rings.onRing((ring) => this.#adopt(ring));
   }
 
+  /** Creates the credentials of a master or node that has a process of its own. It gets its secret from ZooKeeper. */
+  static ofSeparateProcess(password: string | undefined, hasTls: boolean): Credentials {
+    const credentials = new Credentials(password, hasTls, NO_SECRET);
+    credentials.#kind = "separate";
+    return credentials;
+  }
+
   /**
-   * Returns the token with which this machine logs in at the other machines of `kv server --peers`. It lists the
+   * Returns the token with which this machine logs in at the other servers. It lists the
    * cluster secrets that this machine has, and a value derived from the password, for peers that share none of them.
    * Without a secret it is only that value.
    */
@@ -116,6 +128,22 @@ export class Credentials implements TokenJudge {
   get operatorPassword(): string | undefined {
     const [secret] = this.secrets.all;
     return secret === NO_SECRET || secret === this.#passwordToken ? undefined : secret;
+  }
+
+  /** The valid secrets that the servers share, the present one first. */
+  get sharedSecrets(): string[] {
+    return this.secrets.all.filter((secret) => secret !== NO_SECRET && secret !== this.#passwordToken);
+  }
+
+  /** Whether, without TLS, some caller must be kept from having all rights. */
+  get isGuarded(): boolean {
+    return this.needsLogin || this.needsOperator;
+  }
+
+  /** Whether the gRPC port admits everybody without TLS, because servers that show no token may still call it. */
+  get admitsOldServers(): boolean {
+    const { ring } = this.rings;
+    return this.#kind === "separate" && ring !== undefined && !allServersLogIn(ring);
   }
 
   get barrier(): string | undefined {
@@ -162,6 +190,7 @@ export class Credentials implements TokenJudge {
     if (hasTls) return false;
     const awaited = this.#awaited;
     if (purpose === "peers" && awaited?.token && isAmong(awaited.token, words)) awaited.isShown = true;
+    if (this.admitsOldServers || (purpose === "peers" && this.#isUnannounced(words))) return true;
     const mayUsePassword = !this.needsOperator || this.#isExempt(purpose);
     return (mayUsePassword && this.#acceptsPassword(words)) || this.#hasOperatorToken(words);
   }
@@ -179,8 +208,23 @@ export class Credentials implements TokenJudge {
 
   #acceptsPassword(words: readonly string[]): boolean {
     const passwords = this.#grpcPortPasswords;
-    if (passwords === undefined || this.secrets.all.includes(NO_SECRET)) return true;
+    if (passwords === undefined || this.#isFounding) return true;
     return words.map(hashOfToken).some((hash) => passwords.some(({ tokenHash }) => tokenHash === hash));
+  }
+
+  /** Whether this is a machine without a secret or a password, as all are that found a cluster without one. */
+  get #isFounding(): boolean {
+    return this.#kind === "machine" && this.secrets.all.includes(NO_SECRET);
+  }
+
+  /**
+   * Whether the words have this process's own password, and the cluster has not revoked that. If all processes restart
+   * with a new password, only a master can put it into the ring, and that master may first need the secret.
+   */
+  #isUnannounced(words: readonly string[]): boolean {
+    const { ring } = this.rings;
+    if (this.#kind !== "separate" || this.#passwordToken === undefined || ring === undefined) return false;
+    return isAmong(this.#passwordToken, words) && revocationOf(ring, this.configured?.hash) === undefined;
   }
 
   #hasOperatorToken(words: readonly string[]): boolean {
@@ -193,9 +237,8 @@ export class Credentials implements TokenJudge {
    */
   #isExempt(purpose: Purpose): boolean {
     // A standalone server uses this service only to tell its former peers that they must not serve.
-    if (this.#isAlone) return purpose === "peers";
-    // Without a secret, the machines are founding their cluster.
-    return this.secrets.all.includes(NO_SECRET) && purpose !== "keys";
+    if (this.#kind === "alone") return purpose === "peers";
+    return this.#isFounding && purpose !== "keys";
   }
 
   /**
@@ -248,14 +291,15 @@ export class Credentials implements TokenJudge {
   }
 
   #adopt(state: LoginState): void {
-    const shown = () => JSON.stringify([this.#grpcPortPasswords, this.#anonymousRights]);
-    const before = shown();
     this.#grpcPortPasswords = grpcPortPasswords(state, this.configured);
     const user = defaultUserOf(state);
     const { isOn, takesAnyPassword } = new Acl(user);
     this.#anonymousRights = !isOn || !takesAnyPassword ? "none" : user.admin ? "all" : "some";
     this.#logins = undefined;
-    if (shown() !== before) this.#changed.emit();
+    const rules = JSON.stringify([this.#grpcPortPasswords, this.#anonymousRights, this.admitsOldServers]);
+    if (rules === this.#rules) return;
+    this.#rules = rules;
+    this.#changed.emit();
   }
 }
 

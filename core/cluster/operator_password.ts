@@ -5,7 +5,6 @@ import type { Disk } from "../platform/ports.ts";
 import { readWhole, replaceFileNow } from "../platform/replace_file.ts";
 
 export const OPERATOR_PASSWORD_NAME = "operator-password";
-const OWNER_ONLY = 0o600;
 
 /** Reads the operator's password from the directory. Returns undefined if the file is missing or corrupt. */
 export function readOperatorPassword(disk: Disk, directory: string): string | undefined {
@@ -15,5 +14,5 @@ export function readOperatorPassword(disk: Disk, directory: string): string | un
 
 export function writeOperatorPassword(disk: Disk, directory: string, password: string): void {
   if (readOperatorPassword(disk, directory) === password) return;
-  replaceFileNow(disk, directory, OPERATOR_PASSWORD_NAME, bytesFromText(`${password}\n`), OWNER_ONLY);
+  replaceFileNow(disk, directory, OPERATOR_PASSWORD_NAME, bytesFromText(`${password}\n`));
 }

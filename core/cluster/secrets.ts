@@ -1,4 +1,4 @@
-/** The secret by which the machines of `kv server` know each other, whatever becomes of the passwords. */
+/** The secret by which the servers of a cluster know each other, whatever becomes of the passwords. */
 
 import { bytesFromText } from "../platform/bytes.ts";
 import { hashOfToken } from "../tls/certificates.ts";
@@ -9,7 +9,6 @@ import { readWhole, replaceFileNow } from "../platform/replace_file.ts";
 
 /** The name of the file with the machine's secrets. It has one on each line, the present one first. */
 export const SECRETS_NAME = "secrets";
-const OWNER_ONLY = 0o600;
 export const SECRET_BYTES = 32;
 /**
  * The most secrets that a machine accepts at once. Each failed attempt to found a cluster adds one. A machine's token
@@ -52,10 +51,21 @@ export class Secrets {
    */
   keepIn(disk: Disk, directory: string, isMember: boolean): void {
     this.#place = { disk, directory };
-    const content = isMember ? readWhole(disk, `${directory}/${SECRETS_NAME}`) : undefined;
-    const text = new TextDecoder().decode(content);
+    if (isMember) this.load(disk, directory);
+  }
+
+  /** Takes the secrets from the directory's file, if it has one. */
+  load(disk: Disk, directory: string): void {
+    const text = new TextDecoder().decode(readWhole(disk, `${directory}/${SECRETS_NAME}`));
     // A corrupt file counts as none. The machine gets its secret again when it joins.
     if (/^[0-9a-f]{64}\n(([0-9a-f]{64})?\n)*$/.test(text)) this.#all = text.split("\n").slice(0, -1);
+  }
+
+  /** Writes the secrets to the directory's file. */
+  save(disk: Disk, directory: string, all = this.#all): void {
+    const text = all.map((secret) => `${secret}\n`).join("");
+    if (new TextDecoder().decode(readWhole(disk, `${directory}/${SECRETS_NAME}`)) === text) return;
+    replaceFileNow(disk, directory, SECRETS_NAME, bytesFromText(text));
   }
 
   /**
@@ -69,22 +79,24 @@ export class Secrets {
 
   /** Makes this the present secret, and keeps the former ones valid. */
   adopt(secret: string): void {
-    if (secret === this.#all[0]) return;
-    const former = this.#all.filter((each) => each !== secret);
-    // The oldest is the one that all machines have.
-    this.#set([secret, ...former.slice(1 - SECRETS_MAX)]);
+    this.replace(withPresent(secret, this.#all));
   }
 
   retireFormer(): void {
-    if (this.isSwitching) this.#set(this.#all.slice(0, 1));
+    this.replace(this.#all.slice(0, 1));
   }
 
-  #set(all: readonly string[]): void {
-    if (this.#place !== undefined) {
-      const content = bytesFromText(all.map((secret) => `${secret}\n`).join(""));
-      replaceFileNow(this.#place.disk, this.#place.directory, SECRETS_NAME, content, OWNER_ONLY);
-    }
+  /** Makes these the valid secrets, the present one first. */
+  replace(all: readonly string[]): void {
+    if (all.length === this.#all.length && all.every((secret, i) => secret === this.#all[i])) return;
+    if (this.#place !== undefined) this.save(this.#place.disk, this.#place.directory, all);
     this.#all = all;
     this.#changed.emit();
   }
+}
+
+/** Returns the secrets after `secret` has become the present one. */
+export function withPresent(secret: string, all: readonly string[]): string[] {
+  // The oldest is the one that all machines have.
+  return [secret, ...all.filter((each) => each !== secret).slice(1 - SECRETS_MAX)];
 }

@@ -2,6 +2,7 @@
 
 import type { Credentials } from "./credentials.ts";
 import { ensurePaths, pathsBelow } from "./registry.ts";
+import type { SharedSecret } from "./shared_secret.ts";
 import {
   type Coordinator,
   hasFault,
@@ -28,8 +29,10 @@ export interface ServerOptions {
   readonly address: Address;
   /** The address that clients and other servers use; undefined: the one it listens on. */
   readonly advertised?: Address | undefined;
-  /** The credentials of `kv server`. Without them and without TLS, every caller has all rights. */
+  /** The credentials of the process. Without them and without TLS, every caller has all rights. */
   readonly credentials?: Credentials | undefined;
+  /** The secret of the servers, if they share it through the operator's ZooKeeper. */
+  readonly sharedSecret?: Pick<SharedSecret, "bind" | "leftOpen"> | undefined;
   /** The stop of the process, if the server shares its limit with other parts. */
   readonly gracefulStop?: GracefulStop | undefined;
   /** The highest ring level that the server announces. The simulation sets it to stage a rolling upgrade. */

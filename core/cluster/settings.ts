@@ -8,7 +8,7 @@ import { tlsModeOf } from "../tls/transition.ts";
 import { admin } from "../rpc/messages.ts";
 import type { ServerSettings, StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
-type Reporter = Pick<ServerOptions, "config" | "world">;
+type Reporter = Pick<ServerOptions, "config" | "world" | "sharedSecret">;
 /** The command whose settings a server reads. A standby reads those of `data`. */
 export type SettingsCommand = "master" | "data" | "server";
 
@@ -21,13 +21,13 @@ export function bindSettings(services: Services, { config }: Reporter, command: 
 
 /** Returns the fields of a server's status that follow from its settings. */
 export function settingsStatus(
-  { config, world }: Reporter,
+  { config, world, sharedSecret }: Reporter,
   command: SettingsCommand,
-): Pick<StatusReply, "tls" | "sharedSettings"> {
+): Pick<StatusReply, "tls" | "sharedSettings" | "leftOpen"> {
   const byCommand = SHARED.get(config) ?? new Map<SettingsCommand, ServerSettings>();
   const sharedSettings = byCommand.get(command) ?? valuesOf(config, command, SHARED_SETTINGS);
   SHARED.set(config, byCommand.set(command, sharedSettings));
-  return { tls: tlsModeOf(world.certificates), sharedSettings };
+  return { tls: tlsModeOf(world.certificates), sharedSettings, leftOpen: sharedSecret?.leftOpen };
 }
 
 /** Returns the values of those settings that the command reads. No setting holds a secret: at most it names its file. */

@@ -18,12 +18,12 @@ import type { ClusterStatus } from "../client/api.ts";
 import { openClient } from "../client/open.ts";
 import type { Credentials } from "../cluster/credentials.ts";
 import { CheckedAccounts } from "../frontend/acl/checked_accounts.ts";
+import { loginWithToken } from "../frontend/acl/token_login.ts";
 import { TrustedAccounts } from "../frontend/acl/trusted_accounts.ts";
 import { known } from "../platform/assert.ts";
 import type { Certificates } from "../tls/certificates.ts";
 import { type ErrorCode, KvError } from "../platform/errors.ts";
 import type { Metric } from "../platform/metrics.ts";
-import { DEFAULT_USER, parseLoginToken } from "../platform/password.ts";
 import type { Address, Transport, World } from "../platform/ports.ts";
 import type { AccountOptions, Accounts } from "../frontend/accounts.ts";
 import type { Account } from "../frontend/command.ts";
@@ -45,7 +45,7 @@ export interface ConsoleOptions {
   readonly password: string | undefined;
   /** The password for requests without TLS during the transition to TLS. */
   readonly plainPassword?: string | undefined;
-  /** The credentials of `kv server`, with which the console reaches the cluster. */
+  /** The credentials of the process, with which the console reaches the cluster. */
   readonly credentials?: Credentials | undefined;
   /** Why the Redis port would keep out anybody who has reached this address of the machine. */
   readonly barrierAt?: ((host: string) => string | undefined) | undefined;
@@ -193,10 +193,7 @@ export class ConsoleRoutes {
     const accounts = request.isPlain
       ? this.#plainAccounts ??= this.#openAccounts(true)
       : this.#accounts ??= this.#openAccounts(false);
-    const login = parseLoginToken(token);
-    const account = (login && await accounts.login(login.name, login.password)) ??
-      await accounts.login(DEFAULT_USER, token) ??
-      await loginByToken(accounts, token);
+    const account = await loginWithToken(accounts, token);
     if (account === undefined) throw NO_LOGIN;
     return account;
   }
@@ -249,15 +246,6 @@ export class ConsoleRoutes {
     );
     return { client, transport: known(transport, "the client's transport") };
   }
-}
-
-/**
- * Logs in the user who holds this token of `kv user add`, if any. Only `TrustedAccounts` need that: `CheckedAccounts`
- * have asked the servers already.
- */
-async function loginByToken(accounts: Accounts, token: string): Promise<Account | undefined> {
-  const name = accounts instanceof TrustedAccounts ? accounts.holderOf(token) : undefined;
-  return name === undefined ? undefined : await accounts.login(name, token);
 }
 
 const NO_LOGIN = new KvError(

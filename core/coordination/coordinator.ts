@@ -120,6 +120,26 @@ export class NotAdmittedError extends CoordinatorError {
   }
 }
 
+/** The error of a call that the coordinator's ACLs forbid, where {@link CoordinatorLogin} expects that. */
+export class DeniedError extends CoordinatorError {
+  override name = "DeniedError";
+  constructor(path: string, message: string) {
+    super("connection-loss", path, message);
+  }
+}
+
+/** How a server logs in to a coordinator that has no TLS, and whom the nodes that it creates or protects admit. */
+export interface CoordinatorLogin {
+  /** The secrets that the server shows now. */
+  secrets(): readonly string[];
+  /** Whether nodes admit only those who show one of these secrets. Otherwise they admit anybody. */
+  isRequired(): boolean;
+  /** Whether anybody may read this node, and list its children, in any case. */
+  isPublic?(path: string): boolean;
+  /** Whether the caller deals with a {@link DeniedError} at this node. Any other denial is logged, and is a plain error. */
+  expectsDenial?(path: string): boolean;
+}
+
 /** Whether `error` is a {@link CoordinatorError} with this fault. */
 export function hasFault(error: unknown, fault: CoordinatorFault): boolean {
   return error instanceof CoordinatorError && error.fault === fault;

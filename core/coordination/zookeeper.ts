@@ -6,6 +6,7 @@ import { Buffer } from "node:buffer";
 import {
   type Coordinator,
   CoordinatorError,
+  type CoordinatorLogin,
   type CreateMode,
   hasFault,
   type NodeData,
@@ -39,8 +40,8 @@ export interface ZooKeeperOptions extends Pick<World, "clock" | "random" | "log"
    * The TLS certificates. If they are given, connections use TLS, and ACLs restrict the nodes to the cluster's servers.
    */
   readonly certificates?: Certificates | undefined;
-  /** Gives each new connection its `USER:PASSWORD`. Without TLS, the ACLs then name this digest login. */
-  readonly login?: (() => string | undefined) | undefined;
+  /** The digest logins of the connections, and whether the ACLs name them. */
+  readonly login?: CoordinatorLogin | undefined;
   /** Whether the server has no TLS at the moment, although this process has certificates. */
   readonly isPlain?: (() => boolean) | undefined;
 }
@@ -132,8 +133,8 @@ class ZooKeeperSession extends SessionBase {
     // A minority may simply hang, and a longer timeout would only delay the attempts at the others.
     if (2 * silent > options.servers.length) open.missed();
     const servers = options.servers.join(", ");
-    // Only the ensemble that kv runs itself has a login. Its operator neither starts nor names it.
-    const advice = options.login === undefined ? `. ${START_ZOOKEEPER}` : "";
+    // This option is for the ensemble that kv runs itself. Its operator neither starts nor names it.
+    const advice = options.isPlain === undefined ? `. ${START_ZOOKEEPER}` : "";
     const message = `cannot connect to ZooKeeper at ${servers} (${messageOf(last)})${advice}`;
     throw new CoordinatorError("connection-loss", "/", message, { cause: last });
   }
@@ -151,18 +152,21 @@ class ZooKeeperSession extends SessionBase {
     return this.#closing;
   }
 
-  get #acls(): Acls {
-    const { OPEN_ACL_UNSAFE, CREATOR_ALL_ACL } = zookeeper.ACL;
-    if (this.options.login?.() !== undefined) return CREATOR_ALL_ACL;
+  #aclsOf(path: string): Acls {
+    const { OPEN_ACL_UNSAFE, CREATOR_ALL_ACL, READ_ACL_UNSAFE } = zookeeper.ACL;
+    const { login } = this.options;
     // During the transition to TLS, the servers without a certificate must keep their access.
     const certificates = certificatesOf(this.options);
-    return certificates === undefined || certificates.transition?.isOpen ? OPEN_ACL_UNSAFE : CREATOR_ALL_ACL;
+    if (certificates !== undefined && !certificates.transition?.isOpen) return CREATOR_ALL_ACL;
+    if (!login?.isRequired()) return OPEN_ACL_UNSAFE;
+    return login.isPublic?.(path) ? [...CREATOR_ALL_ACL, ...READ_ACL_UNSAFE] : CREATOR_ALL_ACL;
   }
 
   override async protect(path: string): Promise<void> {
-    if (this.#acls === zookeeper.ACL.OPEN_ACL_UNSAFE) return;
+    const acls = this.#aclsOf(path);
+    if (acls === zookeeper.ACL.OPEN_ACL_UNSAFE) return;
     try {
-      await this.#commit<ZooKeeperStat>(path, (client, done) => client.setACL(path, this.#acls, -1, done));
+      await this.#commit<ZooKeeperStat>(path, (client, done) => client.setACL(path, acls, -1, done));
     } catch (error) {
       if (!hasFault(error, "no-node")) throw error;
     }
@@ -175,7 +179,7 @@ class ZooKeeperSession extends SessionBase {
         const { data, mode } = operation;
         return await this.#commit<string>(
           path,
-          (client, done) => client.create(path, Buffer.from(data), this.#acls, MODES[mode], done),
+          (client, done) => client.create(path, Buffer.from(data), this.#aclsOf(path), MODES[mode], done),
         );
       }
       case "set": {
@@ -206,7 +210,7 @@ class ZooKeeperSession extends SessionBase {
         // The library takes version 0 for "any"; `checkTransaction` has refused it.
         if (operation.kind === "check") transaction.check(path, operation.version);
         if (operation.kind === "create") {
-          transaction.create(path, Buffer.from(operation.data), this.#acls, MODES[operation.mode]);
+          transaction.create(path, Buffer.from(operation.data), this.#aclsOf(path), MODES[operation.mode]);
         }
         if (operation.kind === "set") {
           transaction.setData(path, Buffer.from(operation.data), operation.version);

@@ -82,7 +82,11 @@ declare module "node-zookeeper-client" {
       readonly EPHEMERAL: number;
       readonly EPHEMERAL_SEQUENTIAL: number;
     };
-    readonly ACL: { readonly OPEN_ACL_UNSAFE: Acls; readonly CREATOR_ALL_ACL: Acls };
+    readonly ACL: {
+      readonly OPEN_ACL_UNSAFE: Acls;
+      readonly CREATOR_ALL_ACL: Acls;
+      readonly READ_ACL_UNSAFE: Acls;
+    };
     readonly Exception: Readonly<Record<string, number>>;
   };
   export default zookeeper;

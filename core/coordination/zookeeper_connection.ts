@@ -5,7 +5,12 @@ import type { Client, ConnectionManager, Exception } from "node-zookeeper-client
 import { Buffer } from "node:buffer";
 import net, { type Socket } from "node:net";
 import tls from "node:tls";
-import { CoordinatorError, type CoordinatorFault } from "./coordinator.ts";
+import {
+  CoordinatorError,
+  type CoordinatorFault,
+  type CoordinatorLogin,
+  DeniedError,
+} from "./coordinator.ts";
 import { splitAddress } from "../platform/address.ts";
 import { type Certificates, identityOf, SERVER_NAME } from "../tls/certificates.ts";
 import { checkHostName } from "../tls/host_name.ts";
@@ -53,7 +58,7 @@ interface ConnectionOptions {
   readonly session?: Credentials | undefined;
   /** The TLS certificates. Without them, the connection is not encrypted. */
   readonly certificates?: Certificates | undefined;
-  readonly login?: (() => string | undefined) | undefined;
+  readonly login?: CoordinatorLogin | undefined;
   readonly isPlain?: (() => boolean) | undefined;
   readonly clock: Clock;
   /** Called when the server refuses a request for a reason that only an operator can remove. */
@@ -67,6 +72,11 @@ export function certificatesOf(
   options: Pick<ConnectionOptions, "certificates" | "isPlain">,
 ): Certificates | undefined {
   return options.isPlain?.() ? undefined : options.certificates;
+}
+
+/** Returns the digest login, `USER:PASSWORD`, that stands for a secret of the servers. */
+export function digestLogin(secret: string): string {
+  return `kv:${secret}`;
 }
 
 type Done<T> = (error: Exception | null | undefined, value: T) => void;
@@ -84,7 +94,10 @@ export class ZooKeeperConnection {
   readonly #client: Client;
   /** The functions that fail the calls in flight, one for each call. */
   readonly #pending = new Set<(error: CoordinatorError) => void>();
+  /** The secrets with which this connection has logged in. */
+  readonly #shown = new Set<string>();
   #onEnd: (expired: boolean) => void = () => {};
+  #isClosing = false;
   #ended = false;
   #expired = false;
   #confirmedMs = -Infinity;
@@ -128,6 +141,7 @@ export class ZooKeeperConnection {
   /** Calls the library. If the server is silent for `timeoutMs`, `onSilence` is called, and the connection ends. */
   call<T>(path: string, timeoutMs: number, start: Start<T>, onSilence?: () => void): Promise<T> {
     return new Promise((resolve, reject) => {
+      if (!this.#ended && !this.#isClosing) this.#logIn();
       if (this.#ended) return reject(this.#loss(path, "the connection has ended"));
       const fail = (error: CoordinatorError) => {
         cancel();
@@ -158,6 +172,7 @@ export class ZooKeeperConnection {
   /** Ends the session at the server, then the connection; never rejects. */
   async closeSession(timeoutMs: number): Promise<void> {
     if (this.#ended) return;
+    this.#isClosing = true;
     // The library has no reply to wait for: the server closes the connection after it.
     await this.call("/", timeoutMs, (client) => client.close()).catch(() => {});
   }
@@ -184,10 +199,21 @@ export class ZooKeeperConnection {
     await connected;
   }
 
+  /**
+   * Logs in with the secrets that are new. ZooKeeper has no logout, and puts all logins of a connection into the ACLs
+   * that it sets. So the connection ends when a secret is retired, and the session resumes on a new one.
+   */
+  #logIn(): void {
+    const secrets = new Set(this.options.login?.secrets());
+    if (!this.#shown.isSubsetOf(secrets)) return this.#end("a secret was retired");
+    for (const secret of secrets.difference(this.#shown)) {
+      this.#client.addAuthInfo("digest", Buffer.from(digestLogin(secret)));
+      this.#shown.add(secret);
+    }
+  }
+
   /** Replaces the library's `connect`, which has no TLS and no IPv6, and drops the socket's error. */
   #attach(manager: ConnectionManager): void {
-    const login = this.options.login?.();
-    if (login !== undefined) this.#client.addAuthInfo("digest", Buffer.from(login));
     manager.setState(CONNECTING);
     const socket = manager.socket = this.#openSocket().setNoDelay();
     socket.on(this.options.certificates ? "secureConnect" : "connect", () => manager.onSocketConnected());
@@ -257,6 +283,10 @@ export class ZooKeeperConnection {
   #errorOf(path: string, error: Exception): CoordinatorError {
     const fault = FAULTS[error.getCode()];
     if (fault) return new CoordinatorError(fault, path, undefined, { cause: error });
+    const { login, certificates, server } = this.options;
+    if (error.getCode() === zookeeper.Exception.NO_AUTH && login?.expectsDenial?.(path)) {
+      return new DeniedError(path, `${server}: ${refusalOf(error.getCode(), certificates?.subject)}`);
+    }
     return this.#loss(path, this.#refusal(error.getCode()) ?? error.message);
   }
 
@@ -293,7 +323,7 @@ function refusalOf(code: number, subject: string | undefined): string | undefine
       return "ZooKeeper has not asked for this server's certificate: set ssl.clientAuth=need in zoo.cfg";
     case zookeeper.Exception.AUTH_FAILED:
     case LOGIN_REQUIRED:
-      return "ZooKeeper requires a login (SASL or digest), which kv does not support. kv authenticates only " +
+      return "ZooKeeper requires a login (SASL or digest) for every session. kv can meet that only " +
         "with a TLS certificate: set enforce.auth.schemes=x509 in zoo.cfg, or do not enforce a login";
     case QUOTA_EXCEEDED:
       return "a ZooKeeper quota is exceeded: raise the quota of the node that `root` names";

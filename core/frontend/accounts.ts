@@ -63,8 +63,7 @@ export interface AccountOptions extends Omit<ClientOptions, "transport" | "close
   /** A new transport, which presents this token and no certificate. The accounts close it. */
   transportOf(token: Token): Transport;
   /**
-   * Creates a transport with the server's own token, confined to the rights of the user if one is named. It exists only
-   * within `kv server`.
+   * Creates a transport with the server's own token, confined to the rights of the user if one is named. A proxy has none.
    */
   readonly serverTransportOf?: ((user?: string) => Transport) | undefined;
   backendOf(options: ClientOptions): Backend;

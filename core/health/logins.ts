@@ -1,4 +1,4 @@
-/** The advice for a server that runs, but has another password than this command, or disagrees with it about TLS. */
+/** What the status says about logins: a server that refuses this command, and ports that a password does not guard yet. */
 
 import { Pods } from "./pods.ts";
 import type { ServerStatus } from "../client/api.ts";
@@ -24,4 +24,14 @@ export function loginAdvice(servers: readonly ServerStatus[], error: ServerStatu
 /** Whether the error says that the server has answered this command's handshake without TLS. */
 export function lacksTls(error: ServerStatus["error"]): boolean {
   return error instanceof UnreachableError && error.absence?.includes("does not use TLS") === true;
+}
+
+/** A note if the cluster needs a login, but still admits callers without one for the sake of its older servers. */
+export function leftOpenNotes(servers: readonly ServerStatus[]): string[] {
+  const open = servers.map(({ reply }) => reply?.leftOpen).find((each) => each !== undefined);
+  if (open === undefined) return [];
+  return [
+    `Warning: anybody who reaches ${open} has all rights without the password, because servers of 0.9 cannot log in there. ` +
+    "That ends at ring level 10: upgrade all servers.",
+  ];
 }

@@ -2,6 +2,7 @@
 
 import { archiveNotes } from "./archive.ts";
 import { buildNotes, leftOutNotes } from "./indexes.ts";
+import { leftOpenNotes } from "./logins.ts";
 import { overbookedHosts } from "./memory.ts";
 import { oneDiskNotes } from "./one_disk.ts";
 import { differentSettings } from "./settings.ts";
@@ -16,6 +17,7 @@ import { troubleNotes } from "./troubles.ts";
 export function notesOn(view: ClusterView, isAvailable: boolean): string[] {
   return [
     ...isAvailable ? whatItSurvives(view) : [],
+    ...leftOpenNotes(view.servers),
     ...oneDiskNotes(view),
     ...troubleNotes(view.servers),
     ...tlsNotes(view),

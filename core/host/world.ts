@@ -1,7 +1,8 @@
 /** The real ports of a server process, and its connection to ZooKeeper. */
 
-import { type TlsSettings, transitionOf } from "./transition.ts";
+import { mayBePlain, type TlsSettings, transitionOf } from "./transition.ts";
 import type { Credentials } from "../cluster/credentials.ts";
+import type { SharedSecret, SharedSecretOptions } from "../cluster/shared_secret.ts";
 import type { Coordinator } from "../coordination/coordinator.ts";
 import type { ZooKeeperOptions } from "../coordination/zookeeper.ts";
 import type { Certificates } from "../tls/certificates.ts";
@@ -66,12 +67,35 @@ export async function realWorld(
 /** The coordinator on the ZooKeeper servers that the settings name. */
 export async function zookeeper(
   config: Config,
+  world: ServerWorld,
+  own?: Pick<ZooKeeperOptions, "login" | "isPlain">,
+): Promise<Coordinator> {
+  return await followingTlsStage(await bareZookeeper(config, world, own), config, world);
+}
+
+/** The coordinator on the operator's ZooKeeper, which logs in with the servers' secret. The caller starts `sharedSecret`. */
+export async function sharedZookeeper(
+  config: Config,
+  world: ServerWorld,
+  options: Pick<SharedSecretOptions, "credentials" | "mayClose" | "save">,
+): Promise<{ readonly coordinator: Coordinator; readonly sharedSecret: SharedSecret }> {
+  const { SecretLogin } = await import("../cluster/secret_node.ts");
+  const { SharedSecret } = await import("../cluster/shared_secret.ts");
+  const { root } = config;
+  const login = new SecretLogin(options.credentials, root);
+  const hasOnlyTls = !mayBePlain(config);
+  const coordinator = await bareZookeeper(config, world, hasOnlyTls ? {} : { login });
+  const sharedSecret = new SharedSecret({ ...options, world, coordinator, login, root, hasOnlyTls });
+  return { coordinator: await followingTlsStage(sharedSecret.coordinator, config, world), sharedSecret };
+}
+
+async function bareZookeeper(
+  { zk: servers, sessionTimeoutMs, callTimeoutMs }: Config,
   { clock, random, log, certificates }: ServerWorld,
   own?: Pick<ZooKeeperOptions, "login" | "isPlain">,
 ): Promise<Coordinator> {
   const { zookeeperCoordinator } = await import("../coordination/zookeeper.ts");
-  const { zk: servers, sessionTimeoutMs, callTimeoutMs } = config;
-  const coordinator = zookeeperCoordinator({
+  return zookeeperCoordinator({
     servers,
     sessionTimeoutMs,
     callTimeoutMs,
@@ -81,7 +105,14 @@ export async function zookeeper(
     certificates,
     ...own,
   });
+}
+
+async function followingTlsStage(
+  coordinator: Coordinator,
+  { root }: Config,
+  { certificates }: ServerWorld,
+): Promise<Coordinator> {
   if (certificates?.transition === undefined) return coordinator;
   const { readingTlsStage } = await import("../cluster/tls_stage.ts");
-  return readingTlsStage(coordinator, config.root, certificates);
+  return readingTlsStage(coordinator, root, certificates);
 }

@@ -119,7 +119,7 @@ export class Master implements SessionUser {
   readonly #health = new Health();
   readonly #loop: SessionLoop;
   readonly #activeListeners = new Listeners<[]>();
-  /** A random ID of this process. A master keeps nothing on disk. */
+  /** A random ID of this process. A master has no identity on disk. */
   readonly #id: string;
   readonly #startedMs: number;
   readonly #time: OwnTime;
@@ -359,6 +359,7 @@ export class Master implements SessionUser {
     bindKeyCalls(services, this.#rings, this.options.world);
     this.#health.bind(services);
     this.#archiving.bind(services);
+    this.options.sharedSecret?.bind(services);
     bindSettings(services, this.options, "master");
     services.unary(admin.requireTls, async (_, caller) => {
       const { ring } = this.#rings;

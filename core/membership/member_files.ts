@@ -28,7 +28,6 @@ const DRAINED_NAME = "drained";
  * The mode of the membership files. Only their owner may read them, because `member.json` has the private key of the
  * ZooKeeper ensemble's certificate.
  */
-const OWNER_ONLY = 0o600;
 
 export interface Member {
   /** The machine's address when it joined. */
@@ -165,7 +164,7 @@ export class MemberFiles {
   }
 
   #write(name: string, text: string): void {
-    replaceFileNow(this.disk, this.directory, name, new TextEncoder().encode(text), OWNER_ONLY);
+    replaceFileNow(this.disk, this.directory, name, new TextEncoder().encode(text));
   }
 }
 

@@ -69,7 +69,7 @@ interface DataNodeOptions extends ReportedOptions {
   readonly peer?: Peer | undefined;
   /** Binds further services to the node's port. */
   readonly bindMore?: (services: Services, node: DataNode) => void;
-  /** With `kv server --peers`: gives the machines a new secret. */
+  /** Gives the servers a new secret, if they share one with other processes. */
   readonly rotateSecret?: ((call: Call) => Promise<void>) | undefined;
 }
 
@@ -447,11 +447,15 @@ export class DataNode {
     services.unary(admin.rotateSecret, async (_, __, call) => {
       const { rotateSecret } = this.options;
       if (rotateSecret === undefined) {
-        throw new KvError("refused", "only the machines of kv server --peers share a secret");
+        throw new KvError(
+          "refused",
+          "only the machines of kv server --peers, and separate processes without TLS, share a secret",
+        );
       }
       await rotateSecret(call);
       return {};
     });
+    this.options.sharedSecret?.bind(services);
     this.options.peer?.attach(services, this);
     this.options.bindMore?.(services, this);
   }

@@ -37,17 +37,16 @@ export async function replaceFile(
 
 /**
  * Replaces a whole file atomically, like {@link replaceFile}, but blocks. It is for small files that are hardly ever
- * written. `mode` has the permissions.
+ * written.
  */
 export function replaceFileNow(
   disk: Disk,
   directory: string,
   name: string,
   content: Uint8Array,
-  mode?: number,
 ): void {
   const path = `${directory}/${name}`;
-  const file = disk.open(`${path}.new`, "if-missing", mode);
+  const file = disk.open(`${path}.new`, "if-missing");
   try {
     file.truncate(0);
     file.write(content, 0);

@@ -24,3 +24,11 @@ export function countsNodes({ level }: { readonly level: number }): boolean {
 export function recordsFollowing({ level }: { readonly level: number }): boolean {
   return level >= 10;
 }
+
+/**
+ * Whether every server logs in to the others and to ZooKeeper with the secret that they share. Separate processes of
+ * 0.9 show no token, and no server of 0.9 logs in to the operator's ZooKeeper.
+ */
+export function allServersLogIn({ level }: { readonly level: number }): boolean {
+  return level >= 10;
+}

@@ -6,7 +6,7 @@ import type { Started } from "./started.ts";
 import type { Credentials } from "../cluster/credentials.ts";
 import { found } from "../cluster/founding.ts";
 import { pathsBelow } from "../cluster/registry.ts";
-import { SharedSecret } from "../cluster/shared_secret.ts";
+import type { SharedSecret } from "../cluster/shared_secret.ts";
 import type { Coordinator } from "../coordination/coordinator.ts";
 import { readSavedNode } from "../coordination/embedded.ts";
 import type { PeerOptions } from "../membership/local_state.ts";
@@ -18,7 +18,6 @@ import type { Address } from "../platform/ports.ts";
 import { SETTINGS } from "../platform/settings.ts";
 import type { TlsWorld } from "../tls/transition.ts";
 import { refuseOlderServers, untilPossible } from "../upgrade/older_servers.ts";
-import { withMigratedRing } from "../upgrade/ring.ts";
 
 interface JoinOptions {
   readonly world: TlsWorld;
@@ -34,6 +33,7 @@ export interface PeersOptions
 
 export interface EnsembleOptions extends JoinOptions {
   readonly coordinator: Coordinator;
+  readonly sharedSecret: SharedSecret;
   /** The Redis addresses of all machines, and of this one. */
   readonly peers: { readonly all: readonly Address[]; readonly self: Address };
 }
@@ -71,14 +71,13 @@ export async function joinPeers(options: PeersOptions, started: Started): Promis
 
 /** Joins a cluster whose machines use the operator's ZooKeeper ensemble. */
 export async function joinEnsemble(options: EnsembleOptions, started: Started): Promise<Coordination> {
-  const { world, config, directory, credentials: { secrets, rings }, coordinator, peers } = options;
+  const { world, config, directory, credentials: { secrets }, coordinator, sharedSecret, peers } = options;
   const files = new MemberFiles(world.disk, directory);
-  secrets.keepIn(world.disk, directory, files.isMember());
-  const migrating = withMigratedRing(coordinator, config.root, world.log);
-  const shared = new SharedSecret({ ...world, coordinator: migrating, root: config.root, secrets, rings });
-  started.add(() => shared.stop());
-  void shared.run();
-  const coordination = { coordinator, rotateSecret: () => shared.rotate() };
+  // Otherwise the file is a leftover of an earlier cluster.
+  if (files.isMember()) secrets.load(world.disk, directory);
+  started.add(() => sharedSecret.stop());
+  sharedSecret.start();
+  const coordination = { coordinator, sharedSecret, rotateSecret: () => sharedSecret.rotate() };
   if (files.isMember()) return coordination;
   await found(coordinator, { ...peers, root: config.root, ring: standaloneRingOf(options) }, world);
   // A standalone server that the cluster refuses, for having other data, can still start alone.

@@ -1,6 +1,7 @@
 /** What differs between a standalone server and one of several machines. */
 
 import type { Started } from "./started.ts";
+import type { SharedSecret } from "../cluster/shared_secret.ts";
 import type { Coordinator } from "../coordination/coordinator.ts";
 import type { FormerMember } from "../membership/member_files.ts";
 import type { Peer } from "../membership/peer.ts";
@@ -22,6 +23,7 @@ export interface Machine {
 export interface Coordination {
   readonly coordinator: Coordinator;
   readonly peer?: Peer;
+  readonly sharedSecret?: SharedSecret;
   /** The former membership of a standalone server that still listens where it did as a member. */
   readonly former?: FormerMember;
   /** Replaces the machines' secret. `tlsEndId` is given if that is for the end of a transition to TLS. */

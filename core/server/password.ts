@@ -16,6 +16,11 @@ export function needsAnnouncement(ring: Ring, configured: ConfiguredPassword): b
   return withConfigured(ring, configured) !== ring;
 }
 
+/** What the announcer needs of its process. `node` may be any part that has a ring. */
+export interface AnnouncerParts extends Pick<ServerParts, "clock" | "log" | "isAlone" | "connect"> {
+  readonly node: { readonly ring: Ring | undefined };
+}
+
 /**
  * Announces the machine's password whenever the ring lacks it: after an upgrade, or after `default` has been set to
  * `nopass`. That also ends a former password whose last machine has left the cluster.
@@ -27,7 +32,7 @@ export class PasswordAnnouncer {
 
   /** Creates the announcer. `announced` is called when the cluster has taken a changed setting. */
   constructor(
-    private readonly parts: ServerParts,
+    private readonly parts: AnnouncerParts,
     private configured: ConfiguredPassword,
     private readonly announced: () => Promise<void>,
   ) {}

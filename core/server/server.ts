@@ -180,6 +180,7 @@ export class Server<W extends World> {
       coordinator,
       config,
       credentials,
+      sharedSecret: joined.sharedSecret,
       ...machine.master,
       gracefulStop: started.gracefulStop,
       isBesideOwner: () => node.ownsAll,

@@ -143,7 +143,7 @@ Deno.test("ZooKeeper: one that requires a login is refused by name", needs("zook
   const logged: string[] = [];
   const session = await zookeeperCoordinator(options(ensemble.addresses, logged)).open();
   await assertRejects(() => session.get("/kv"), CoordinatorError, "requires a login");
-  assertMatch(logged.join(), /requires a login \(SASL or digest\), which kv does not support/);
+  assertMatch(logged.join(), /requires a login \(SASL or digest\) for every session/);
   await session.close();
 });
 

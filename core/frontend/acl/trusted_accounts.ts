@@ -170,7 +170,7 @@ export class TrustedAccounts implements Accounts, RingListener {
     const ring = this.#source.current;
     const passwords = ring?.passwords;
     const account = this.#accountOf(DEFAULT_USER);
-    // Only `kv server` guards its gRPC port by passwords.
+    // A proxy cannot tell whether the servers guard their gRPC ports, unless the ring says so.
     const isServer = this.options.serverTransportOf !== undefined &&
       ring !== undefined;
     const isGuarded = isServer || passwords?.isRequired;

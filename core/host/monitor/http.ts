@@ -20,7 +20,7 @@ import { looking } from "../../platform/assert.ts";
 
 export type { Monitored };
 
-/** The login of `kv server`. If its Redis port needs a login, so does every HTTP path but the health checks. */
+/** The login of a process with servers. If Redis clients need a login, so does every HTTP path but the health checks. */
 export interface ServerLogin {
   readonly password: string | undefined;
   readonly credentials: Credentials;
@@ -45,8 +45,8 @@ interface MonitorOptions {
 }
 
 /**
- * The HTTP server for metrics, health checks and the console. With TLS, everything but the health checks needs a user's
- * token.
+ * The HTTP server for metrics, health checks and the console. With TLS or a password, everything but the health checks
+ * needs a login.
  */
 export class Monitor {
   readonly #certificates: Certificates | undefined;
@@ -124,7 +124,7 @@ export class Monitor {
     const token = await this.#admittedAmong(tokensIn(authorization), request);
     if (token === undefined) {
       const headers = { "www-authenticate": 'Basic realm="kv", charset="UTF-8"' };
-      const body = this.options.server?.credentials.needsLogin
+      const body = this.options.server?.credentials.needsLogin || this.#certificates === undefined
         ? "the server's password is needed, or a user's NAME:PASSWORD\n"
         : "a token is needed: kv user add NAME --token\n";
       return { status: 401, body, headers };
@@ -141,7 +141,7 @@ export class Monitor {
   }
 
   /**
-   * Whether the token grants access. With TLS, the first server that responds decides, and if none does, nobody is
+   * Whether the token grants access. With TLS or in a proxy, the first server that responds decides, and if none does, nobody is
    * admitted.
    */
   async #admits(token: string, { isPlain }: HttpRequest): Promise<boolean> {
@@ -151,7 +151,8 @@ export class Monitor {
     if (credentials?.needsLogin || (hasTls && credentials?.needsVoucher)) {
       return credentials.admitsLogin(token);
     }
-    if (!hasTls) return true;
+    const isGuardedProxy = credentials === undefined && this.#sources.some((source) => source.needsLogin?.());
+    if (!hasTls && !isGuardedProxy) return true;
     for (const source of this.#sources) {
       const isAdmitted = await source.admits(token);
       if (isAdmitted !== undefined) return isAdmitted;

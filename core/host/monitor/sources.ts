@@ -42,6 +42,8 @@ export interface Source {
   /** The server's Redis endpoint, if the server is a Redis front end. */
   readonly redis?: RedisEndpoint;
   isReady(): Promise<boolean | undefined>;
+  /** Whether the server is a Redis front end whose clients must log in. */
+  needsLogin?(): boolean;
   /** Whether the token is that of a user. Rejects if the server does not know the users yet. */
   admits(token: string): Promise<boolean | undefined>;
   /** Resolves with the server's metrics in the Prometheus text format. */

@@ -16,6 +16,8 @@ import { type ServerWorld, zookeeper } from "../world.ts";
 import { type EnsembleMember, type Properties, writeConfiguration } from "../zookeeper/configuration.ts";
 import { type JavaCommand, javaCommand } from "../zookeeper/java.ts";
 import type { Coordinator } from "../../coordination/coordinator.ts";
+import type { ZooKeeperOptions } from "../../coordination/zookeeper.ts";
+import { digestLogin } from "../../coordination/zookeeper_connection.ts";
 import { reconfigure } from "../../coordination/zookeeper_reconfig.ts";
 import { secretOf } from "../../membership/secret_switch.ts";
 import type { LocalZooKeeper, QuorumCertificate, Setup, VoterList } from "../../membership/zookeeper.ts";
@@ -94,7 +96,7 @@ interface Prepared {
    * password.
    */
   readonly login: {
-    current: string | undefined;
+    secret: string | undefined;
     /** Whether that start was without TLS. In the transition to TLS, ZooKeeper gets it only at the end. */
     isPlain: boolean;
   };
@@ -132,11 +134,11 @@ export class JavaZooKeeper implements LocalZooKeeper {
     const member = ensembleMemberOf({ id: 0, address: addressBeside(peers.self, "node") });
     await awaitFreePorts(peers.listenHost, member.ports, world.clock);
     const own = { ...member, host: peers.listenHost === member.host ? member.host : "127.0.0.1" };
-    const login: Prepared["login"] = { current: undefined, isPlain: false };
+    const login: Prepared["login"] = { secret: undefined, isPlain: false };
     const coordinator = await zookeeper(
       { ...config, zk: [clientAddressOf(own)] },
       world,
-      { login: () => login.current, isPlain: () => login.isPlain },
+      loginOptions(login),
     );
     const listensEverywhere = await mustListenEverywhere(plan, peers);
     return new JavaZooKeeper(plan, peers, world, { command, coordinator, own, login, listensEverywhere });
@@ -177,7 +179,7 @@ export class JavaZooKeeper implements LocalZooKeeper {
     this.#lists.forget();
     const secret = certificate === undefined ? tokenOfPassword(plan.password) : secretOf(certificate);
     login.isPlain = certificates === undefined || certificates.transition?.hasEnded === false;
-    login.current = login.isPlain && secret !== undefined ? `kv:${secret}` : undefined;
+    login.secret = login.isPlain ? secret : undefined;
     this.#certificate = certificate;
     this.#process = this.#run(this.#directory, setup);
   }
@@ -239,7 +241,7 @@ export class JavaZooKeeper implements LocalZooKeeper {
     };
     const path = writeConfiguration(local, isSaved ? [] : list.voters.map(ensembleMemberOf), {
       ...isPatient ? LONG_LIMITS : SHORT_LIMITS,
-      ...superuser(certificates?.subject, login.current),
+      ...superuser(certificates?.subject, login.secret && digestLogin(login.secret)),
       ...this.world.certificates && KNOWS_CERTIFICATES,
       ...certificate && RECONFIGURABLE,
       ...isSaved && { dynamicConfigFile: this.#lists.pathOf(list.version) },
@@ -250,7 +252,7 @@ export class JavaZooKeeper implements LocalZooKeeper {
       // fetched only the later changes would then keep another tree for good. The whole tree is only some kilobytes.
       "forceSnapshotSync": true,
     });
-    if (isFounder) Deno.writeTextFileSync(`${directory}/data/initialize`, "");
+    if (isFounder) Deno.writeTextFileSync(`${directory}/data/initialize`, "", { mode: 0o600 });
     return new JavaProcess(command, path, log);
   }
 
@@ -306,8 +308,7 @@ export class JavaZooKeeper implements LocalZooKeeper {
     const options = {
       ...this.world,
       sessionTimeoutMs: this.plan.config.sessionTimeoutMs,
-      login: () => login.current,
-      isPlain: () => login.isPlain,
+      ...loginOptions(login),
     };
     return reconfigure(options, clientAddressOf(own), voters.map(lineOf), version);
   }
@@ -389,5 +390,15 @@ function superuser(subject: string | undefined, login: string | undefined): Prop
   if (login === undefined) return { skipACL: "yes" };
   return {
     "DigestAuthenticationProvider.superDigest": `kv:${Uint8Array.fromHex(sha1Hex(login)).toBase64()}`,
+  };
+}
+
+function loginOptions(login: Prepared["login"]): Pick<ZooKeeperOptions, "login" | "isPlain"> {
+  return {
+    login: {
+      secrets: () => login.secret === undefined ? [] : [login.secret],
+      isRequired: () => login.secret !== undefined,
+    },
+    isPlain: () => login.isPlain,
   };
 }

@@ -18,13 +18,14 @@ import { descriptors } from "../../platform/descriptors.ts";
 import { KvError } from "../../platform/errors.ts";
 import { type Metric, textOf } from "../../platform/metrics.ts";
 import type { Address, Cancel, Listener, Transport } from "../../platform/ports.ts";
-import { DEFAULT_USER, passwordOfEnvironment } from "../../platform/password.ts";
+import { isPassword, passwordOfEnvironment } from "../../platform/password.ts";
 import type { Sockets } from "../../platform/sockets.ts";
 import { environment, stderrLog, systemClock, systemRandom } from "../../platform/system.ts";
 import { containerBytes } from "../../platform/memory/container.ts";
 import { systemMemoryGuard } from "../../platform/memory/system.ts";
 import { ParameterStore } from "../../frontend/config/store.ts";
 import { type Discover, discoverNodes, discoverSelf } from "../../frontend/topology/discovery.ts";
+import { loginWithToken } from "../../frontend/acl/token_login.ts";
 import { encodeError } from "../../frontend/errors.ts";
 import type { FrontEnd } from "../../frontend/front_end.ts";
 import type { Placement } from "../../frontend/flow/hang_guard.ts";
@@ -82,6 +83,8 @@ export interface PortOptions {
   readonly hasOthers?: boolean;
   /** True if the port runs in the process of a `kv data` or `kv standby`. */
   readonly isInNode?: boolean;
+  /** The credentials of the process, with which the front end logs in at the nodes. A proxy has none. */
+  readonly credentials?: Credentials | undefined;
   readonly server?: ServerPort;
 }
 
@@ -90,7 +93,6 @@ interface ServerPort extends Pick<PortSettings, "events"> {
   readonly parameters: ParameterStore;
   /** The server's password. The nodes accept it too, so it also works with TLS. */
   readonly password: string | undefined;
-  readonly credentials: Credentials;
   readonly process: Pick<
     ProcessFacts,
     "aclFile" | "changedRows" | "checkpoint" | "confFile" | "dumpFile" | "snapshot" | "shutdown"
@@ -320,11 +322,16 @@ export class RedisPort {
         return { address: address(), hasTls };
       },
       isReady: () => this.#isReady(),
-      admits: async (token) =>
-        await accounts()?.login(DEFAULT_USER, token).then(
-          (account) => account !== undefined,
-          () => undefined,
-        ),
+      needsLogin: () => this.#needsLogin ?? this.#password !== undefined,
+      admits: async (token) => {
+        const present = accounts();
+        if (present === undefined) return undefined;
+        // Metrics are wanted most while the cluster is out of reach.
+        if (present.trouble !== undefined && this.#password !== undefined) {
+          return isPassword(token, this.#password);
+        }
+        return await loginWithToken(present, token).then((account) => account !== undefined, () => undefined);
+      },
       metrics: () => Promise.resolve(textOf(looking(() => this.metrics()))),
     };
   }
@@ -403,10 +410,8 @@ export class RedisPort {
     }
   }
 
-  #accessTo(masters: readonly Address[], nodes: LocalNodes): ClusterAccess {
-    const { config: { timeoutMs, pingPeriodMs, redisOrder, reads }, server } = this.options;
-    // A call within the process shows no certificate, and only `kv server` has a secret to show instead.
-    const local: LocalNodes = this.#hasPlainClients && server === undefined ? new Map() : nodes;
+  #accessTo(masters: readonly Address[], local: LocalNodes): ClusterAccess {
+    const { config: { timeoutMs, pingPeriodMs, redisOrder, reads }, credentials } = this.options;
     return {
       ...this.#world,
       masters,
@@ -417,13 +422,13 @@ export class RedisPort {
       hasUsers: this.#hasUsers,
       password: this.#password,
       transportOf: (given) => {
-        const token = server !== undefined && typeof given === "string"
-          ? () => server.credentials.vouchedFor(given)
+        const token = credentials !== undefined && typeof given === "string"
+          ? () => credentials.vouchedFor(given)
           : given;
         return withShortcut(this.#transportOf(token), local, token);
       },
-      serverTransportOf: server && ((user) => {
-        const token = server.credentials.tokenFor(user);
+      serverTransportOf: credentials && ((user) => {
+        const token = credentials.tokenFor(user);
         return withShortcut(this.#transportOf(token), local, token);
       }),
     };

@@ -39,7 +39,7 @@ export function keepTlsStage({ config, credentials, directory, io }: Plan): void
     const isDue = stage === "ending" || stage === "clients" || (stage === "only" && saved !== undefined);
     if (!isDue || stage === saved || saved === "only") return;
     try {
-      replaceFileNow(systemDisk, directory, FILE_NAME, bytesFromText(`${stage}\n`), 0o600);
+      replaceFileNow(systemDisk, directory, FILE_NAME, bytesFromText(`${stage}\n`));
       saved = stage;
     } catch (error) {
       // A server must run with a full disk too. It tries again at the next ring.

@@ -117,7 +117,11 @@ const OTHER_ZNODE = "/kv/other";
 function sessionWith(secret: string): Promise<Session> {
   const ports = { clock: systemClock, random: systemRandom, log: () => {} };
   const options = { servers: [`${HOSTS[0]}:11666`], sessionTimeoutMs: 10_000, callTimeoutMs: 10_000 };
-  return zookeeperCoordinator({ ...ports, ...options, login: () => `kv:${secret}` }).open();
+  return zookeeperCoordinator({
+    ...ports,
+    ...options,
+    login: { secrets: () => [secret], isRequired: () => true },
+  }).open();
 }
 
 async function readZnodes(secret: string): Promise<PromiseSettledResult<unknown>[]> {

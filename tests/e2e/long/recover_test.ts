@@ -166,8 +166,12 @@ Deno.test("voters: a change names the version that it replaces", needs("zookeepe
   await settledOwner(HOSTS);
   const founders = `${path}/${HOSTS[0]}/kv-server/zookeeper/zoo.cfg.dynamic.100000000`;
   const onlyFounder = Deno.readTextFileSync(founders).trim().split("\n");
-  const [secret] = Deno.readTextFileSync(`${path}/${HOSTS[0]}/kv-server/secrets`).split("\n");
-  const options = { clock: systemClock, sessionTimeoutMs: 10_000, login: () => `kv:${secret}` };
+  const [secret = ""] = Deno.readTextFileSync(`${path}/${HOSTS[0]}/kv-server/secrets`).split("\n");
+  const options = {
+    clock: systemClock,
+    sessionTimeoutMs: 10_000,
+    login: { secrets: () => [secret], isRequired: () => true },
+  };
   await settles("a late change is refused", async () => {
     await assertRejects(
       () => reconfigure(options, `${HOSTS[0]}:11666`, onlyFounder, 0x100000000),

@@ -170,12 +170,12 @@ Deno.test("TLS transition: a master, a data node and a standby", needs("zookeepe
     ["data", "--addr", data, "--data", `${path}/data`, "--redis", redis[0]],
     ["standby", "--addr", standby, "--data", `${path}/standby`, "--redis", redis[1]],
   ];
-  const kv = (...args: string[]) => runKv([...args, "--addr", master, ...certificates.transition]);
+  const via = ["env", "KV_REDIS_PASSWORD=pw", `XDG_STATE_HOME=${path}/state`];
+  const kv = (...args: string[]) => runKv([...args, "--addr", master, ...certificates.transition], { via });
   const processes: KvProcess[] = [];
   const restart = async (index: number, flags: readonly string[]) => {
     processes[index]?.signal("SIGTERM");
     await processes[index]?.ended();
-    const via = ["env", "KV_REDIS_PASSWORD=pw"];
     processes[index] = stack.use(new KvProcess([...commands[index]!, "--msn", "13", ...flags], { via }));
     await processes[index].ready(index === 0 ? "master" : "redis");
   };
@@ -205,7 +205,7 @@ Deno.test("TLS transition: a master, a data node and a standby", needs("zookeepe
 
   const ended = await kv("admin", "require-tls");
   assertEquals(ended.code, 0, ended.err);
-  // A master keeps nothing on disk.
+  // A master keeps no stage on disk.
   await restart(0, transition);
   for (const address of [master, data, standby]) assertMatch(await plainCall(address), /it uses TLS/);
   await settles("the ACLs", async () => assertEquals(await aclSchemes(zk.secure, certificates), ["x509"]));

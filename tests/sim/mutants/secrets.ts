@@ -40,6 +40,32 @@ export const SECRET_MUTANTS: readonly Mutant[] = [
     "new Callers({ ...withoutHashes(user), acl: user.acl }, source)",
     "the first step of a rotation closes subscribers",
   ]]),
+  ...mutantsOf("core", { test: "tests/unit/acl/passwords_test.ts", filter: "stay closed" }, [[
+    "a restart without the password opens the cluster",
+    "acl/passwords.ts",
+    "membersOf(ring).length > 1",
+    "membersOf(ring).length > 3",
+    "a lost Secret admits everybody",
+  ]]),
+  ...mutantsOf("core/cluster", { test: "tests/unit/membership/shared_secret_test.ts" }, [[
+    "ZooKeeper closes before level 10",
+    "shared_secret.ts",
+    "ring !== undefined && allServersLogIn(ring);",
+    "ring !== undefined;",
+    "the servers of 0.9 lose their coordinator",
+  ], [
+    "a former secret ends while a node is down",
+    "shared_secret.ts",
+    "if (this.#lacking.length > 0) {",
+    "if (this.#lacking.length > 3) {",
+    "that node cannot come back without a password",
+  ], [
+    "separate processes admit everybody for ever",
+    "credentials.ts",
+    "ring !== undefined && !allServersLogIn(ring);",
+    "ring !== undefined;",
+    "a caller without the password makes itself an admin",
+  ]]),
   ...mutantsOf("core/host/server", { test: "tests/unit/host/store_test.ts" }, [[
     "instances share a store",
     "store.ts",

@@ -285,3 +285,38 @@ Deno.test("gRPC port: with TLS and a barrier, a token needs a certificate or a f
   assertEquals(cluster.caller(credentials.vouchedFor("app:pw")).name, "app");
   assertEquals(access.admit({ isMember: false, user: "app", token: undefined }, "/kv.v1.KV/Get").name, "app");
 });
+
+Deno.test("passwords: machines that all restart without theirs stay closed, until a command or another one ends it", () => {
+  const restarted = () => {
+    const cluster = new Cluster(undefined);
+    for (const password of ["old", undefined]) {
+      for (const machine of ["a", "b", "c"]) cluster.start(machine, password, true);
+    }
+    assertEquals(cluster.valid, everywhere("old"));
+    assert(!cluster.admits(undefined));
+    return cluster;
+  };
+  const opened = restarted();
+  opened.setUser("nopass");
+  assert(opened.admits(undefined));
+  const changed = restarted();
+  changed.start("b", "new", true);
+  assertEquals(changed.valid, everywhere("new"));
+});
+
+Deno.test("passwords: a separate process without one has no way in for others, and its own opens only until revoked", () => {
+  const secrets = "/kv.v1.Peers/Secrets";
+  const without = new Cluster(undefined, false, Credentials.ofSeparateProcess(undefined, false));
+  without.setRequirepass("new");
+  assertEquals([without.admits(undefined), without.admits(undefined, secrets)], [false, false]);
+
+  const cluster = new Cluster("old", false, Credentials.ofSeparateProcess("new", false));
+  assertEquals(cluster.valid, everywhere("old"));
+  assert(
+    cluster.admits(tokenOfPassword("new"), secrets),
+    "a master that has restarted with it gets the secret",
+  );
+  cluster.setRequirepass("new");
+  cluster.setRequirepass("other");
+  assert(!cluster.admits(tokenOfPassword("new"), secrets));
+});
