@@ -463,7 +463,8 @@ export class Dispatcher implements BatchesListener {
   ): void {
     unit.age = age;
     unit.isBehindLong ||= isBehindLong === true;
-    if (isBehindLong || hasMovedUp) lane.progressMs = nowMs;
+    const hasProgressed = isBehindLong || hasMovedUp;
+    if (hasProgressed) lane.progressMs = nowMs;
     // At first an owner cannot tell a slow slot from a dead one, so only an old unit shows overload.
     if (isContended && nowMs - unit.queuedMs >= this.upstreams.timeoutMs / 2) this.#overloadedMs = nowMs;
     const wasCarried = lane.carried.notDone(unit, isHeldBack);
@@ -486,7 +487,12 @@ export class Dispatcher implements BatchesListener {
     } else if (!isHeldBack && ++unit.failures > 1) {
       unit.notBeforeMs = nowMs + Math.min(2 ** (unit.failures - 2), NOT_DONE_BACKOFF_MS_MAX);
     }
-    lane.requeue(unit, hasMovedUp ? CROWDED : KEY_IN_USE);
+    const reason = hasMovedUp ? CROWDED : KEY_IN_USE;
+    // The number of a script's relayed calls is bounded, and each one brings it further.
+    if (hasProgressed || needsReply !== undefined) {
+      unit.fruitless = undefined;
+      lane.requeue(unit, reason);
+    } else lane.requeueFruitless(unit, reason, nowMs, this.upstreams.timeoutMs);
   }
 
   #failed({ entries, writes, slot }: Batch, error: KvError, nowMs: number): void {
@@ -509,7 +515,7 @@ export class Dispatcher implements BatchesListener {
           ? 0
           : backoffMs(unit.failures - 1, this.ports.random);
         unit.notBeforeMs = nowMs + delayMs;
-        lane.requeue(unit, error.message);
+        lane.requeueFruitless(unit, error.message, nowMs, this.upstreams.timeoutMs);
       } else if (entries.length === 1 && unit.split === undefined) unit.finish(refusal(error));
       else {
         // A full disk still takes deletes, but not in one record with other writes.

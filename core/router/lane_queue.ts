@@ -16,6 +16,8 @@ import type { Completion } from "../../proto/gen/kv/v1/redis.ts";
  * Under overload it applies to all units.
  */
 const LONG_TIMEOUTS = 6;
+/** A long unit gets at least this many attempts, however long each of them takes. */
+const FRUITLESS_ATTEMPTS_MIN = 3;
 
 /** A direct read that has run, and whose reply waits for its confirmation, or for that of a read before it. */
 export interface UnconfirmedRead {
@@ -114,6 +116,23 @@ export class LaneQueue {
     if (unit.isLastAttempt) this.fail(unit, tryAgain(reason));
     else if (unit.split === undefined) unit.requeue(reason);
     else this.#replace(unit, unit.dissolve(reason));
+  }
+
+  /**
+   * Like {@link requeue}, after an attempt that has brought the unit no closer to its end. The owner reports progress
+   * during each attempt of a long unit, so one that always ends like this would never time out. It fails instead, with
+   * the last reason, once such attempts have lasted for its timeout.
+   */
+  requeueFruitless(unit: PendingUnit, reason: string, nowMs: number, timeoutMs: number): void {
+    if (!unit.isLong || unit.state !== "sent" || unit.patience !== "limited") {
+      return this.requeue(unit, reason);
+    }
+    const fruitless = unit.fruitless ??= { attempts: 0, sinceMs: nowMs };
+    const attempts = ++fruitless.attempts;
+    const isOverdue = nowMs - fruitless.sinceMs >= LONG_TIMEOUTS * timeoutMs;
+    if (isOverdue && attempts >= FRUITLESS_ATTEMPTS_MIN) {
+      this.fail(unit, tryAgain(`${reason} (${attempts} attempts)`));
+    } else this.requeue(unit, reason);
   }
 
   #replace(bundle: PendingUnit, members: readonly PendingUnit[]): void {

@@ -21,9 +21,9 @@ const FAILED_GATHERINGS_MAX = 2;
  */
 const ROUTING_KEYS = 16;
 /** A MULTI with more commands is long from the start, since an attempt in a batch would often be work in vain. */
-const SHORT_MULTI_COMMANDS_MAX = 1500;
+export const SHORT_MULTI_COMMANDS_MAX = 1500;
 /** The size limit of a unit on the direct path. A larger one would gain nothing by it. */
-const DIRECT_BYTES_MAX = 256 << 10;
+export const DIRECT_BYTES_MAX = 256 << 10;
 /** An empty list that all messages share. It is never changed. */
 const NONE: readonly never[] = [];
 
@@ -120,6 +120,11 @@ export class PendingUnit {
   age = 0;
   /** The number of the unit's attempts that have done nothing. Its backoff grows with it. */
   failures = 0;
+  /**
+   * The attempts of the long unit that have ended without effect or progress, one after the other: how many, and when
+   * the first one ended.
+   */
+  fruitless: { attempts: number; readonly sinceMs: number } | undefined;
   /** Whether an attempt has failed with its whole batch, for a transient reason. */
   hasMetOutage = false;
   /** Why the latest attempt has done nothing, or undefined if none has ended. */
