@@ -62,6 +62,13 @@ export interface MemoryGuard {
    * Whether this many more bytes fit into the budget now. It collects garbage if that may help, and logs a shortage.
    */
   hasRoom(bytes: number): boolean;
+  /** The size of the heap without the indexes, garbage included. */
+  workingBytes(): number;
+  /**
+   * Whether all that {@link workingBytes} has gained since it was `baseBytes` fits into the budget a second time. It
+   * collects garbage if that may help.
+   */
+  hasRoomToCopy(baseBytes: number): boolean;
   /** Collects garbage that is about to exceed the budget. Work that leaves much garbage in one turn must call it. */
   tidy(): void;
   /**

@@ -59,7 +59,7 @@ const BATCH_BYTES = 256 << 10;
  */
 const scratch = new Uint8Array(4 * BATCH_BYTES);
 /** The limit on unacknowledged bytes, so that a slow follower does not fill the memory. */
-const WINDOW_BYTES = 4 << 20;
+export const WINDOW_BYTES = 4 << 20;
 /** From this many unacknowledged bytes on, a heartbeat may have to queue behind them, and also takes the bypass. */
 const BACKLOG_BYTES = 32 << 10;
 /**

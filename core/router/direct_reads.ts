@@ -15,7 +15,7 @@ import type { Upstreams } from "./upstreams.ts";
 import type { Completion, RedisUnit } from "../../proto/gen/kv/v1/redis.ts";
 
 /** The most words in a read that takes the direct path. A longer one would gain nothing by it. */
-const DIRECT_WORDS_MAX = 256;
+export const DIRECT_WORDS_MAX = 256;
 /** How long a read waits for a node that is too busy for its second try, before it is forwarded. */
 const NEXT_TURN_MS = 1;
 

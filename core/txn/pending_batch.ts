@@ -310,9 +310,8 @@ export class PendingBatch implements Waiting {
   /** Runs the next slice of a long unit. */
   #runSlice(nowMs: number): PollOutcome {
     if (this.#sliced?.isAbandoned) {
-      if (this.#sliced.hasScanned && mayBeLarge(this.batch.units[0]!)) {
-        return this.#enlarge(nowMs);
-      }
+      const needsLocks = this.#sliced.hasScanned || this.#sliced.isProlonged;
+      if (needsLocks && mayBeLarge(this.batch.units[0]!)) return this.#enlarge(nowMs);
       this.#sliced.keepPins();
       this.#dropSliced();
     }

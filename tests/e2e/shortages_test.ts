@@ -8,7 +8,7 @@ import { Connection } from "../differential/resp.ts";
 
 const SCRIPT = ["eval", "return 1", "0"];
 /** It needs a thread, and Lua in that thread. */
-const LARGE = ["eval", "for i = 1, 17000 do redis.call('set', i, i) end return 1", "0"];
+const LARGE = ["eval", "for i = 1, 40000 do redis.call('set', i, i) end return 1", "0"];
 const OPEN_FILES = 400;
 
 /** A server with every kind of port, and one client. Its log is a file, which it must be able to write at any time. */

@@ -4,6 +4,7 @@ import { moduleTypeOf } from "../modules/types.ts";
 import { SKEW_MS } from "../../platform/timing.ts";
 import type { Value } from "../drafts.ts";
 import { type Row, RowType } from "../rows.ts";
+import { andThen, type Steps } from "../steps.ts";
 import { copyCollection } from "../tree/copy.ts";
 import { discardPages, notifyOverwrite, replaceKey } from "./access.ts";
 import { KeyPages } from "./collection.ts";
@@ -37,45 +38,53 @@ function retimed({ rows, db }: Session, row: Row, from: string, to: string, toDb
 }
 
 /** Stores a copy of the row of `from`, and of its pages, under another key. */
-function duplicate(session: Session, row: Row, from: string, to: string, toDb: number): void {
+function duplicate(session: Session, row: Row, from: string, to: string, toDb: number): void | Steps<void> {
   const write = (name: string, page?: Value) => session.rows.writePage(toDb, to, name, page, true);
   const { type, expiresAtMs } = row;
-  const value = type === RowType.String
+  const copied = type === RowType.String
     ? row.value
     : copyCollection(row.value, new KeyPages(session, from), write);
-  replaceKey(session, to, retimed(session, { type, value, expiresAtMs }, from, to, toDb), toDb);
+  return andThen(copied, (value: Uint8Array) => {
+    replaceKey(session, to, retimed(session, { type, value, expiresAtMs }, from, to, toDb), toDb);
+  });
 }
 
 /** Moves the row of `from` to another key. Within a slot its pages stay where they are. */
-function transfer(session: Session, row: Row, from: string, to: string, toDb: number): void {
+function transfer(session: Session, row: Row, from: string, to: string, toDb: number): void | Steps<void> {
   const { rows, db } = session;
-  if (rows.shareSlot(from, to)) replaceKey(session, to, row, toDb);
-  else {
-    duplicate(session, row, from, to, toDb);
-    discardPages(session, from, db);
+  const deleteSource = () => {
+    if (hasDeadlines(row)) rows.writeTimer(db, from, Infinity);
+    rows.write(db, from, undefined);
+  };
+  if (rows.shareSlot(from, to)) {
+    replaceKey(session, to, row, toDb);
+    return deleteSource();
   }
-  if (hasDeadlines(row)) rows.writeTimer(db, from, Infinity);
-  rows.write(db, from, undefined);
+  return andThen(duplicate(session, row, from, to, toDb), () => {
+    discardPages(session, from, db);
+    deleteSource();
+  });
 }
 
 /** Runs RENAME or RENAMENX, and returns whether the key was renamed. */
-function rename(session: Session, args: Args, mayReplace: boolean): boolean {
+function rename(session: Session, args: Args, mayReplace: boolean): boolean | Steps<boolean> {
   const from = args[1]!;
   const to = args[2]!;
   const row = session.rows.read(session.db, from);
   const existing = session.rows.head(session.db, to);
   if (row === undefined) throw noSuchKey();
   if (from === to || (existing !== undefined && !mayReplace)) return false;
-  transfer(session, row, from, to, session.db);
-  // Redis deletes the target first, so it counts as new.
-  if (existing !== undefined) session.notify("n", "new", session.db, to);
-  session.notify("g", "rename_from", session.db, from);
-  session.notify("g", "rename_to", session.db, to);
-  notifyOverwrite(session, to, existing?.type, row.type);
-  return true;
+  return andThen(transfer(session, row, from, to, session.db), () => {
+    // Redis deletes the target first, so it counts as new.
+    if (existing !== undefined) session.notify("n", "new", session.db, to);
+    session.notify("g", "rename_from", session.db, from);
+    session.notify("g", "rename_to", session.db, to);
+    notifyOverwrite(session, to, existing?.type, row.type);
+    return true;
+  });
 }
 
-function move(session: Session, args: Args): Reply {
+function move(session: Session, args: Args): Reply | Steps<Reply> {
   const { rows, db } = session;
   const key = args[1]!;
   const toDb = parseDatabase(args[2]!, session.limits.databases);
@@ -83,13 +92,14 @@ function move(session: Session, args: Args): Reply {
   const row = rows.read(db, key);
   const existing = rows.head(toDb, key);
   if (row === undefined || existing !== undefined) return 0;
-  transfer(session, row, key, key, toDb);
-  session.notify("g", "move_from", db, key);
-  session.notify("g", "move_to", toDb, key);
-  return 1;
+  return andThen(transfer(session, row, key, key, toDb), () => {
+    session.notify("g", "move_from", db, key);
+    session.notify("g", "move_to", toDb, key);
+    return 1;
+  });
 }
 
-function copy(session: Session, args: Args): Reply {
+function copy(session: Session, args: Args): Reply | Steps<Reply> {
   const { rows, db } = session;
   const from = args[1]!;
   const to = args[2]!;
@@ -107,11 +117,12 @@ function copy(session: Session, args: Args): Reply {
   if (moduleTypeOf(row.type)?.isCopyable === false) {
     throw new CommandError("ERR not supported for this module key");
   }
-  duplicate(session, row, from, to, toDb);
-  if (existing !== undefined) session.notify("n", "new", toDb, to);
-  session.notify("g", "copy_to", toDb, to);
-  notifyOverwrite(session, to, existing?.type, row.type, toDb);
-  return 1;
+  return andThen(duplicate(session, row, from, to, toDb), () => {
+    if (existing !== undefined) session.notify("n", "new", toDb, to);
+    session.notify("g", "copy_to", toDb, to);
+    notifyOverwrite(session, to, existing?.type, row.type, toDb);
+    return 1;
+  });
 }
 
 const TWO_KEYS = { keys: [1, 2, 1], supplies: 1, group: "generic" } as const;
@@ -123,10 +134,7 @@ export const RENAME_COMMANDS: readonly RedisCommand[] = [
     flags: ["write"],
     ...TWO_KEYS,
     keySpecs: [keysAt(1, KeyRole.Take), keysAt(2, KeyRole.Overwrite)],
-    run: (session, args) => {
-      rename(session, args, true);
-      return OK;
-    },
+    run: (session, args) => andThen(rename(session, args, true), () => OK),
   },
   {
     name: "renamenx",
@@ -134,7 +142,7 @@ export const RENAME_COMMANDS: readonly RedisCommand[] = [
     flags: ["write", "fast"],
     ...TWO_KEYS,
     keySpecs: [keysAt(1, KeyRole.Take), keysAt(2, KeyRole.Create)],
-    run: (session, args) => Number(rename(session, args, false)),
+    run: (session, args) => andThen(rename(session, args, false), Number),
   },
   {
     name: "copy",

@@ -7,7 +7,8 @@ import { isString, RowType } from "../rows.ts";
 import { collected, finished, type Steps } from "../steps.ts";
 import type { Entry } from "../tree/page.ts";
 import { stringIn } from "./strings/value.ts";
-import { checkElementBytes, newCollection, StoredCollection } from "./collection.ts";
+import { newCollection, StoredCollection } from "./collection.ts";
+import { push } from "./lists/list.ts";
 import type { Args } from "../protocol/args.ts";
 import type { RedisCommand, Session } from "./command.ts";
 import { KeyRole, keysAt } from "./key_specs.ts";
@@ -22,6 +23,10 @@ import { OptionCursor } from "../protocol/options.ts";
 import { Hash } from "./hashes/hash.ts";
 
 const COMPARISON_FUEL = 1 / 16;
+/** The least fuel that reading and sorting one element takes. */
+const SORTED_FUEL = 0.75;
+/** One step stores at most this many elements. It ends earlier once they have `bytes`. */
+const STORED_STEP = { elements: 1024, bytes: 64 << 10 };
 
 interface Options {
   isDescending: boolean;
@@ -91,7 +96,8 @@ function scoreOf(weight: string | null): number {
   return score;
 }
 
-function compare<T>(a: T, b: T): number {
+function compareTexts(a: string | null, b: string | null): number {
+  if (a === null || b === null) return Number(a !== null) - Number(b !== null);
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
@@ -110,10 +116,10 @@ function* sorted(
     : yield* collected(elements.values().map((element) => lookUp(session, by, element)));
   const sign = isDescending ? -1 : 1;
   const scores = yield* collected(weights.values().map((weight) => isAlpha ? 0 : sign * scoreOf(weight)));
-  const texts = isAlpha ? weights.map((weight) => weight === null ? "" : `+${weight}`) : elements;
+  const texts = isAlpha ? weights : elements;
   const order = yield* sortedOrder(session, keysOf(scores, (score) => score), (a, b) => {
     session.spend(COMPARISON_FUEL);
-    return sign * compare(texts[a]!, texts[b]!);
+    return sign * compareTexts(texts[a] ?? null, texts[b] ?? null);
   });
   return Array.from(order, (index) => elements[index]!);
 }
@@ -129,6 +135,7 @@ function* select(session: Session, key: string, options: Options): Steps<string[
     const read = (entries: Generator<Entry, void>) =>
       collected(entries.map((entry) => row.type === RowType.List ? entry.value : scoredOf(entry).name));
     if (options.sorts) {
+      session.expect?.(SORTED_FUEL * tree.count);
       return (yield* sorted(session, yield* read(tree.ascending()), options)).slice(from, to);
     }
     return yield* read(
@@ -136,7 +143,9 @@ function* select(session: Session, key: string, options: Options): Steps<string[
     );
   }
   if (row.type !== RowType.Set) throw wrongType();
-  const members = inReplyOrder(yield* MemberMap.of(session, key, row).names());
+  const set = MemberMap.of(session, key, row);
+  session.expect?.(SORTED_FUEL * set.size);
+  const members = inReplyOrder(yield* set.names());
   if (options.sorts) return (yield* sorted(session, members, options)).slice(from, to);
   if (options.store === undefined && !session.isInScript) return members.slice(from, to);
   // Redis gives these callers an order that does not depend on its hash table.
@@ -157,11 +166,26 @@ function* sort(session: Session, args: Args, mayStore: boolean): Steps<Reply> {
     elements.values().flatMap((element) => gets.map((pattern) => lookUp(session, pattern, element))),
   );
   if (store === undefined) return items;
-  for (const item of items) checkElementBytes(session, item?.length ?? 0);
-  const list = newCollection(session, store, RowType.List);
-  list.tree.insertAt(0, items.map((item) => ({ key: "", value: item ?? "" })));
-  list.save("sortstore");
+  yield* storeList(session, store, items);
   return items.length;
+}
+
+/** Replaces whatever the key holds by a list of the items, in which a missing one is empty. */
+function* storeList(session: Session, key: string, items: readonly (string | null)[]): Steps<void> {
+  const list = newCollection(session, key, RowType.List);
+  for (let done = 0; done < items.length; yield) {
+    const step: string[] = [];
+    let bytes = 0;
+    while (done < items.length && step.length < STORED_STEP.elements && bytes < STORED_STEP.bytes) {
+      const element = items[done++] ?? "";
+      step.push(element);
+      bytes += element.length;
+    }
+    session.spend(bytes >> 10);
+    push(list, "r", step);
+  }
+  if (list.hasManyPages) yield* list.writePages();
+  list.save("sortstore");
 }
 
 function findKeys(args: Args): readonly string[] {

@@ -17,7 +17,7 @@ export const REQUEST_BYTES_MAX = (3 << 20) + (512 << 10);
 /** The largest unit that is sent in parts: 1 GiB, and its framing. */
 export const UPLOAD_BYTES_MAX = (1 << 30) + (64 << 20);
 /** The largest request that a node decodes on its event loop. A larger one goes to a worker. */
-const ORDINARY_BYTES_MAX = 32 << 20;
+export const ORDINARY_BYTES_MAX = 32 << 20;
 export const ORDINARY_WORDS_MAX = 50_000;
 /** The most units in a batch. */
 export const UNITS_MAX = 1000;

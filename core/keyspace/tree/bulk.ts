@@ -14,6 +14,7 @@ import {
 import { type Loss, lossOf, type Merger } from "./merge.ts";
 import type { Pages } from "./pages.ts";
 import { type Growth, partsOf, storeParts } from "./split.ts";
+import { upcomingAfter } from "./upcoming.ts";
 
 /** A new value for a key, or with an undefined value its deletion. */
 export interface Change {
@@ -162,7 +163,7 @@ function editLevel(
   }
   const descents = visits.flatMap((visit, parent) => descentsOf(edit, visit, parent));
   const below = descents.map((descent, i): Visit => {
-    const page = pages.peek(descent, () => descents.slice(i + 1)).encoded();
+    const page = pages.peek(descent, upcomingAfter(descents, i)).encoded();
     return { page, rank: descent.rank, from: descent.from, to: descent.to };
   });
   const changes = visits.map((): ChildChanges => (

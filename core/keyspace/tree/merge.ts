@@ -4,7 +4,7 @@ import { newBytes } from "../../platform/bytes.ts";
 import { fits, fitsShare, hasRoomFor } from "./capacity.ts";
 import { type Child, childEntry, Page } from "./page.ts";
 import { type AnyPage, PageDraft } from "./page_draft.ts";
-import type { Pages } from "./pages.ts";
+import type { Pages, Upcoming } from "./pages.ts";
 import { halvesOf, type Part } from "./split.ts";
 
 /**
@@ -44,9 +44,6 @@ export function lossOf(index: number, former: AnyPage, page: AnyPage): Loss | un
 function isThin(page: AnyPage): boolean {
   return !page.isOutline && fitsShare(THIN_SHARE, page);
 }
-
-/** Names the children that are likely to be read soon, so that they can be fetched together. */
-type Upcoming = () => readonly Child[];
 
 /** Merges the thin pages of one tree, during one command. */
 export class Merger {

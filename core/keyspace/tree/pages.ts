@@ -37,6 +37,9 @@ export interface PageSource {
   random(): number;
 }
 
+/** Names the pages that are likely to be read soon, so that they can be fetched together. See `upcomingAfter`. */
+export type Upcoming = () => Iterable<Child>;
+
 /** A page that the command has read or changed. */
 interface Held {
   readonly number: number;
@@ -78,17 +81,17 @@ export class Pages {
   }
 
   /** Reads a page, and keeps it because the command may need it again. */
-  get(child: Child, upcoming?: () => readonly Child[]): AnyPage {
+  get(child: Child, upcoming?: Upcoming): AnyPage {
     return this.#load(child, true, upcoming);
   }
 
   /** Reads a page for a scan. The page is not kept unless the scan is short. */
-  peek(child: Child, upcoming?: () => readonly Child[]): AnyPage {
+  peek(child: Child, upcoming?: Upcoming): AnyPage {
     return this.#load(child, false, upcoming);
   }
 
   /** False if no entry of the leaf has this value. It costs half as much as {@link peek}, since it decodes nothing. */
-  mayHaveValue({ number, count }: Child, value: string, upcoming: () => readonly Child[]): boolean {
+  mayHaveValue({ number, count }: Child, value: string, upcoming: Upcoming): boolean {
     if (this.#find(number) !== undefined) return true;
     const row = this.source.read(pageName(this.id, number), this.#namesOf(upcoming), true);
     if (row === undefined || isDraft(row) || stubIn(row) !== undefined) return true;
@@ -96,7 +99,7 @@ export class Pages {
     return !lacksValue(row, count, value);
   }
 
-  #load(child: Child, keeps: boolean, upcoming?: () => readonly Child[]): AnyPage {
+  #load(child: Child, keeps: boolean, upcoming?: Upcoming): AnyPage {
     const { number, height, count } = child;
     const held = this.#find(number);
     const page = held === undefined ? this.#read(child, keeps, upcoming) : held.page;
@@ -108,7 +111,7 @@ export class Pages {
   #read(
     { number, height, count }: Child,
     keeps: boolean,
-    upcoming?: () => readonly Child[],
+    upcoming?: Upcoming,
   ): AnyPage | undefined {
     const recent = recentPage(this.id, number, height);
     const { name } = recent;
@@ -125,8 +128,8 @@ export class Pages {
     return page;
   }
 
-  #namesOf(children: () => readonly Child[]): () => string[] {
-    return () => children().map(({ number }) => pageName(this.id, number));
+  #namesOf(children: Upcoming): () => Iterable<string> {
+    return () => Iterator.from(children()).map(({ number }) => pageName(this.id, number));
   }
 
   #find(number: number): Held | undefined {

@@ -5,6 +5,7 @@ import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { encodedValue, isDraft, type Value } from "../drafts.ts";
 import { ID_BYTES, pageName } from "./names.ts";
 import { DamagedCollection, decodeUint, encodeUint, KEY_START_BYTES, type Page } from "./page.ts";
+import { upcomingAfter } from "./upcoming.ts";
 
 /** Reads a row of the space `Pages` in the collection's slot. Its bytes must never change. `upcoming` is as for `Rows.readPage`. */
 export type PageReader = (name: string, upcoming?: () => Iterable<string>) => Value | undefined;
@@ -73,7 +74,7 @@ export function writePieces(page: Page, id: string, pieceBytes: number, write: P
  */
 export function joinPieces(stub: Stub, read: PageReader): Uint8Array {
   const pieces = pieceNames(stub).map((name, i, all) => {
-    const piece = read(name, () => all.slice(i + 1));
+    const piece = read(name, upcomingAfter(all, i));
     if (piece === undefined) throw new DamagedCollection(`piece ${i} of a long element is missing`);
     return encodedValue(piece);
   });

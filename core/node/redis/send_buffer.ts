@@ -10,7 +10,7 @@ import { fieldBytes, fieldHead } from "../../../proto/wire.ts";
  */
 const MESSAGE_BYTES = 256 << 10;
 /** A result or notification for a front end that is larger than this is sent in parts of this size. */
-const PART_BYTES = 1 << 20;
+export const PART_BYTES = 1 << 20;
 /**
  * The most bytes that the encoding of one `RedisEvent`, a result or notification for a front end, adds to its content.
  */

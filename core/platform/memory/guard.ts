@@ -37,6 +37,9 @@ export class HeapGuard implements MemoryGuard {
   #reservedBytes = 0;
   /** The heap's size after the last full collection. */
   #liveBytes = 0;
+  /** The heap's size when it last gave its free pages back, and its greatest size since then. */
+  #shrunkBytes = 0;
+  #peakBytes = 0;
   /** The bytes copied to or from threads since {@link passed} last collected garbage. */
   #passedBytes = 0;
   #nextCollectionMs = -Infinity;
@@ -61,6 +64,18 @@ export class HeapGuard implements MemoryGuard {
     return false;
   }
 
+  workingBytes(): number {
+    return this.#usedBytes() - this.#indexBytes;
+  }
+
+  hasRoomToCopy(baseBytes: number): boolean {
+    const fits = () => this.#freeBytes() >= this.workingBytes() - baseBytes;
+    if (fits()) return true;
+    this.heap.collect("young");
+    if (!fits() && this.#isWorthCollecting()) this.#collect(Infinity);
+    return fits();
+  }
+
   tidy(): void {
     const marginBytes = COLLECTED_GROWTH_SHARE * this.#limitBytes;
     if (this.#freeBytes() < marginBytes && this.#hasGrown) this.#collect(2 * marginBytes);
@@ -83,12 +98,13 @@ export class HeapGuard implements MemoryGuard {
     if (this.#freeBytes() < wantedBytes) this.#collect(wantedBytes);
     const bytes = Math.min(wantedBytes, Math.floor(this.#freeBytes()));
     if (bytes < neededBytes) return 0;
-    this.#reservedBytes += bytes;
+    this.overdraw(bytes);
     return bytes;
   }
 
   overdraw(bytes: number): void {
     this.#reservedBytes += bytes;
+    this.#shrinkIfInTheWay();
   }
 
   release(bytes: number): void {
@@ -96,10 +112,32 @@ export class HeapGuard implements MemoryGuard {
     assert(this.#reservedBytes >= 0, "only what was reserved is released");
   }
 
+  /** V8 keeps the pages of collected objects for later ones. A thread cannot use them, and would come on top. */
+  #shrinkIfInTheWay(): void {
+    const limitBytes = this.#limitBytes;
+    const peakBytes = Math.max(this.#peakBytes, this.heap.usedBytes());
+    const isInTheWay = peakBytes + this.#reservedBytes > limitBytes;
+    if (!isInTheWay || peakBytes - this.#shrunkBytes < COLLECTED_GROWTH_SHARE * limitBytes) return;
+    this.heap.shrink();
+    this.#peakBytes = this.#shrunkBytes = this.#liveBytes = this.heap.usedBytes();
+  }
+
+  get #indexBytes(): number {
+    let sum = 0;
+    for (const bytes of this.#indexes) sum += bytes();
+    return sum;
+  }
+
+  /** Measures the heap, and notes its peak. */
+  #usedBytes(): number {
+    const bytes = this.heap.usedBytes();
+    this.#peakBytes = Math.max(this.#peakBytes, bytes);
+    return bytes;
+  }
+
   /** The most memory that the heap and the reservations may take together. */
   get #limitBytes(): number {
-    let indexBytes = 0;
-    for (const bytes of this.#indexes) indexBytes += bytes();
+    const indexBytes = this.#indexBytes;
     const workingBytes = Math.max(
       this.budgetBytes - indexBytes,
       Math.min(WORKING_BYTES_MIN, WORKING_SHARES.smallBudget * this.budgetBytes),
@@ -109,7 +147,7 @@ export class HeapGuard implements MemoryGuard {
   }
 
   #freeBytes(): number {
-    return this.#limitBytes - this.#reservedBytes - this.heap.usedBytes();
+    return this.#limitBytes - this.#reservedBytes - this.#usedBytes();
   }
 
   get #hasGrown(): boolean {

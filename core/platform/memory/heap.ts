@@ -6,10 +6,12 @@ export interface Heap {
   usedBytes(): number;
   /** Collects garbage. The young generation takes about a millisecond, and the whole heap ten or more. */
   collect(generation: "young" | "all"): void;
+  /** Collects all garbage, and gives the free pages back to the system. That takes several full collections. */
+  shrink(): void;
 }
 
 /** V8's garbage collector, which the flag `--expose-gc` in scripts/permissions.sh exposes. */
-const { gc } = globalThis as { gc?: (options: { type: "minor" | "major" }) => void };
+const { gc } = globalThis as { gc?: (options: { type: "minor" | "major"; flavor?: "last-resort" }) => void };
 
 /**
  * V8's heap. The size of its young generation is fixed before kv has read its settings. But only the part that is
@@ -34,5 +36,9 @@ export function systemHeap(youngBytesMax: number): Heap {
     }
     return statistics.used_heap_size + statistics.external_memory;
   };
-  return { usedBytes, collect };
+  const shrink = () => {
+    gc?.({ type: "major", flavor: "last-resort" });
+    collect("young");
+  };
+  return { usedBytes, collect, shrink };
 }

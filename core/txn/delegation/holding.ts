@@ -45,7 +45,7 @@ const REST_MS = 250;
  * The size up to which an exchange takes further records to write back. With one more record and its list of names, it
  * stays below the size limit of a message between nodes.
  */
-const EXCHANGE_BYTES = 2 << 20;
+export const EXCHANGE_BYTES = 2 << 20;
 /** The most bytes that may await write-back to one grantor. Beyond this, units that write its keys wait. */
 const BACKLOG_BYTES_MAX = 1 << 20;
 /** The limit on the total size of the names that a holder has from one grantor, or asks it for. */

@@ -30,6 +30,8 @@ interface ColdRun {
 export class ColdReads {
   /** The number of reads of cold rows that this run of the unit has put off until a thread has loaded the row. */
   misses = 0;
+  /** Whether this run of the unit has read a cold row on the event loop. */
+  hasBlocked = false;
   readonly #trials: number;
   /** The last background load that this instance has begun. */
   #load: Load | undefined;
@@ -49,6 +51,7 @@ export class ColdReads {
     const row = cold.find(slot, space, key);
     if (row < 0 || !this.#needsDisk(wanted)) return undefined;
     if (this.#trials >= COLD_TRIALS_MAX) {
+      this.hasBlocked = true;
       this.run.spend(BLOCKING_FUEL);
       return undefined;
     }

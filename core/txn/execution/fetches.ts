@@ -13,7 +13,7 @@ import type { Cell } from "./cell.ts";
 import { type ForeignRows, type HeldRow, type Need, UPCOMING_MAX } from "../delegation/foreign_rows.ts";
 
 /** The most bytes of fetched rows that one unit may read. */
-const FETCHED_BYTES_MAX = 64 << 20;
+export const FETCHED_BYTES_MAX = 64 << 20;
 /** The most bytes that one unit may prefetch on a guess that it will need them. */
 const GUESSED_BYTES_MAX = 32 << 20;
 /**

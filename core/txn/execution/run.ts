@@ -12,10 +12,10 @@ import type { Claim, KeyAccess } from "../access.ts";
 import type { Batch, RunnableUnit } from "../batch.ts";
 import type { Cell } from "./cell.ts";
 import { checkChannel } from "./key_checks.ts";
-import { isLargeWork } from "./thresholds.ts";
+import { isLargeWork, isStageable } from "./thresholds.ts";
 import type { GrantScope } from "../delegation/names.ts";
 import { SHORT_KEYS_MAX } from "./peeker.ts";
-import { BATCH_FUEL, PIPELINE_FUEL, RunFuel, TOO_LONG } from "./run_fuel.ts";
+import { BATCH_FUEL, PIPELINE_FUEL, RunFuel, TOO_LONG, UNIT_FUEL_MAX } from "./run_fuel.ts";
 import { growsFullIndex, limitsOf, RunMemory, SMALL_REPLY_BYTES } from "./run_memory.ts";
 import { RunMessages } from "./run_messages.ts";
 import { MANY_NAMES, RunMisses } from "./run_misses.ts";
@@ -23,7 +23,7 @@ import { mayBeLarge, type RunMode } from "./run_mode.ts";
 import { Redirect, RunPlacement } from "./run_placement.ts";
 import { type Attempted, refused } from "./run_results.ts";
 import { type RunHooks, RunRows } from "./run_rows.ts";
-import { isHopeless, RECORD_ROWS_MAX, recordOverflow } from "./run_size.ts";
+import { isHopeless, RECORD_BYTES_MAX, RECORD_ROWS_MAX, recordOverflow } from "./run_size.ts";
 import type { SlotParts } from "../slot.ts";
 import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";
 
@@ -34,6 +34,7 @@ import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";
 const MISSED = new Abort("a row is missing");
 const TOO_LARGE = new Abort("the run does not fit into a record");
 const TOO_MANY = new Refusal("too-large", "the command touches too many keys");
+const HOLDS_TOO_MUCH = new Refusal("too-large", "the command holds too much memory");
 const NO_ROOM = new Abort("the memory budget has no room");
 
 /** Runs the units one after another. A unit that is not done is rolled back, and leaves no effect. */
@@ -119,7 +120,7 @@ export class Run implements RunHooks {
     this.rows = new RunRows(parts, access, this);
     this.memory = new RunMemory(parts.memoryGuard, this.limits.replyBytesMax);
     this.misses = new RunMisses(parts, access, this.rows, mode);
-    this.#fuel = new RunFuel(mode);
+    this.#fuel = new RunFuel(mode, () => this.#fuelLimit());
     this.#placement = new RunPlacement(parts, access, batch.caller, mode);
     this.#context = this.#newContext(nowMs);
     parts.engine.victims.tick();
@@ -134,6 +135,33 @@ export class Run implements RunHooks {
     const { spent } = this.#fuel;
     const hasFuel = spent <= BATCH_FUEL || (spent <= PIPELINE_FUEL && connection === this.#unit!.connection);
     return hasFuel && !this.#isFull;
+  }
+
+  /** Whether the long unit has gone on beyond the limits of an ordinary run, so that beginning again is costly. */
+  get isProlonged(): boolean {
+    return this.#fuel.isProlonged || isHopeless(this.rows.overlay, 0);
+  }
+
+  /**
+   * Whether the current unit may pass the limits of an ordinary run in slices, where a worker would begin again. A trial
+   * may not, nor a unit that reads from disk on the event loop.
+   */
+  #mayGoOn(): boolean {
+    const { misses, cold } = this.rows;
+    return mayBeLarge(this.#unit!) && misses.length === 0 && cold?.hasBlocked !== true;
+  }
+
+  /** Returns the most fuel that the current unit may spend here. It gives way to long units that wait for its place. */
+  #fuelLimit(): number {
+    const { turns, workers } = this.parts;
+    return this.mode === "sliced" && this.#mayGoOn() && !turns.isCrowded ? workers.fuelMax : UNIT_FUEL_MAX;
+  }
+
+  /** Whether the current unit could run in slices to this size, and then be staged as a `FinishedRun`. */
+  #mayBeStaged(rows: number, bytes: number): boolean {
+    const { usesOtherSlots, scanned } = this.rows;
+    return this.batch.kind === "write" && this.#mayGoOn() && !usesOtherSlots && scanned === undefined &&
+      this.messages.publishedBytes <= RECORD_BYTES_MAX && isStageable(this.parts.config, rows, bytes);
   }
 
   get age(): number {
@@ -255,6 +283,7 @@ export class Run implements RunHooks {
   #checkWork(bytes: number): void {
     this.#fuel.check();
     if (!this.memory.admitsWork(this.#fuel.ofUnit, bytes)) throw NO_ROOM;
+    if (this.memory.holdsTooMuch(this.#fuel.ofUnit)) throw HOLDS_TOO_MUCH;
     this.#planCheck();
   }
 
@@ -265,15 +294,21 @@ export class Run implements RunHooks {
 
   /** Ends the current unit now if it is going to be large or long. This implements `Context.expect`. */
   #expect(fuel: number, rows = 0): void {
-    const isTooMuch = rows > RECORD_ROWS_MAX || this.#fuel.wouldExceed(fuel);
-    if (isTooMuch && mayBeLarge(this.#unit!)) throw TOO_MANY;
-    // A MULTI goes on after this command, and loses nothing if it is taken for long in vain. A pipeline would be cut.
     const unit = this.#unit!;
+    const outgrowsRecord = rows > RECORD_ROWS_MAX;
+    const isTooMuch = (outgrowsRecord && !this.#mayBeStaged(rows, 0)) || this.#fuel.wouldExceed(fuel);
+    if (isTooMuch && mayBeLarge(unit)) throw TOO_MANY;
+    if (outgrowsRecord && unit.isLong === false) throw TOO_LONG;
+    // A MULTI goes on after this command, and loses nothing if it is taken for long in vain. A pipeline would be cut.
     if (unit.isLong === false) this.#fuel.expect(unit.isPlainMulti?.() ? 2 * fuel : fuel);
   }
 
   checkSize(): void {
-    if (isHopeless(this.rows.overlay, this.messages.publishedBytes)) throw TOO_LARGE;
+    const { overlay } = this.rows;
+    if (!isHopeless(overlay, this.messages.publishedBytes)) return;
+    if (!this.#mayBeStaged(overlay.size, overlay.bytes)) throw TOO_LARGE;
+    // Behind other units, it may only have been the last to fill the record.
+    if (this.mode !== "sliced") throw this.#before.isEmpty ? TOO_LONG : TOO_LARGE;
   }
 
   nameFor(key: RowName): GrantScope {
@@ -425,14 +460,13 @@ export class Run implements RunHooks {
    * large. If it has broken a limit that holds for large units too, its worker will refuse it.
    */
   #isOverLimit(outcome: Uint8Array | Abort, overflow: string | undefined): boolean {
-    if (outcome instanceof Refusal) return outcome.code === "too-large";
+    if (outcome instanceof Refusal) return outcome.code === "too-large" && !this.#fuel.isExhausted;
     if (outcome instanceof Redirect || outcome instanceof ScriptMissing) return false;
-    return (overflow !== undefined && this.#before.isEmpty) ||
-      isLargeWork(
-        this.parts.config,
-        this.rows.overlay.size - this.#before.rows,
-        this.#fuel.ofUnit,
-      );
+    if (overflow !== undefined && this.#before.isEmpty) return true;
+    const { overlay, misses } = this.rows;
+    const hasGoneOnToEnd = this.#fuel.isProlonged && outcome instanceof Uint8Array && misses.length === 0;
+    const fuel = hasGoneOnToEnd ? 0 : this.#fuel.ofUnit;
+    return isLargeWork(this.parts.config, overlay.size - this.#before.rows, fuel);
   }
 
   /**

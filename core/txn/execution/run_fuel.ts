@@ -3,8 +3,8 @@
 import { Abort, Refusal } from "../../keyspace/context.ts";
 import type { RunMode } from "./run_mode.ts";
 
-/** The most fuel that one unit may spend in an ordinary run. */
-const UNIT_FUEL_MAX = 2_000_000;
+/** The fuel that one unit gets in an ordinary run. A long unit that has spent it may get as much again. */
+export const UNIT_FUEL_MAX = 2_000_000;
 /**
  * The most fuel that a unit may spend between two points at which it can pause. Such a step must end well within a
  * lease.
@@ -14,12 +14,12 @@ const STEP_FUEL_MAX = 300_000;
  * The most fuel in one step of a unit that a worker could take over. Beyond it the unit moves to a worker, since all
  * clients wait for the step.
  */
-const MOVABLE_STEP_FUEL_MAX = 50_000;
+export const MOVABLE_STEP_FUEL_MAX = 50_000;
 /**
  * The most fuel that a short unit may spend. One that needs more is long: it is reported as not done, and comes again
  * alone.
  */
-const SHORT_FUEL_MAX = 20_000;
+export const SHORT_FUEL_MAX = 20_000;
 /** A long unit lets the event loop turn after this much work. */
 const SLICE_FUEL = 5000;
 export const FUEL_PER_STEP = 0.125;
@@ -40,6 +40,9 @@ export const PIPELINE_FUEL = 50_000;
  */
 export const TOO_LONG = new Abort("the command is long");
 
+/** Returns the most fuel that the current unit may spend on the event loop in all, as things stand now. */
+type FuelLimit = () => number;
+
 /**
  * Counts the fuel that a run spends, and enforces its limits. The limits count work, not time, so runs are
  * deterministic.
@@ -55,8 +58,18 @@ export class RunFuel {
   #sliceStart = 0;
   #stepStart = 0;
   #stepFuelMax = STEP_FUEL_MAX;
+  /** The fuel that the current unit has been given so far. */
+  #unitFuelMax = UNIT_FUEL_MAX;
+  /** Whether the current unit has spent all that any unit may, so that a worker would refuse it too. */
+  isExhausted = false;
 
-  constructor(private readonly mode: RunMode) {}
+  /** @param limit is asked each time that a unit has spent the fuel that it was given */
+  constructor(private readonly mode: RunMode, private readonly limit: FuelLimit) {}
+
+  /** Whether the current unit has gone on beyond {@link UNIT_FUEL_MAX}. */
+  get isProlonged(): boolean {
+    return this.#unitFuelMax > UNIT_FUEL_MAX;
+  }
 
   get ofUnit(): number {
     return this.spent - this.#unitStart;
@@ -69,24 +82,38 @@ export class RunFuel {
    */
   beginUnit(isMovable: boolean): void {
     this.#unitStart = this.#sliceStart = this.#stepStart = this.spent;
+    this.#unitFuelMax = UNIT_FUEL_MAX;
+    this.isExhausted = false;
     this.#stepFuelMax = isMovable ? MOVABLE_STEP_FUEL_MAX : STEP_FUEL_MAX;
   }
 
   /** The fuel that may still be spent before the current unit or step reaches its limit. */
   get left(): number {
-    return Math.min(this.#unitStart + UNIT_FUEL_MAX, this.#stepStart + this.#stepFuelMax) - this.spent;
+    return Math.min(this.#unitStart + this.#unitFuelMax, this.#stepStart + this.#stepFuelMax) - this.spent;
   }
 
   /** Throws a `Refusal` if the current unit or step has spent more than its limit. */
   check(): void {
-    if (this.ofUnit > UNIT_FUEL_MAX) throw tooMuchWork(UNIT_FUEL_MAX, "");
+    if (this.ofUnit > this.#unitFuelMax) this.#prolong();
     if (this.spent - this.#stepStart <= this.#stepFuelMax) return;
     throw tooMuchWork(this.#stepFuelMax, " in one step, such as one pcall or one command within a script");
   }
 
-  /** Whether the current unit would pass its limit with this much more fuel. */
+  /** Gives the current unit more fuel, or throws a `Refusal`. */
+  #prolong(): void {
+    const fuelMax = this.limit();
+    this.isExhausted = this.ofUnit > fuelMax && fuelMax > UNIT_FUEL_MAX;
+    if (this.ofUnit > fuelMax) throw tooMuchWork(fuelMax, "");
+    this.#unitFuelMax = Math.min(this.ofUnit + UNIT_FUEL_MAX, fuelMax);
+  }
+
+  /**
+   * Whether a command that announces this much fuel belongs in a worker. Such a command holds memory in proportion to
+   * its work, so it gets no more than {@link UNIT_FUEL_MAX}, even in a unit that may go on.
+   */
   wouldExceed(fuel: number): boolean {
-    return this.ofUnit + fuel > UNIT_FUEL_MAX;
+    const total = this.ofUnit + fuel;
+    return fuel > UNIT_FUEL_MAX || (total > this.#unitFuelMax && total > this.limit());
   }
 
   /** Throws `TOO_LONG` if the current unit is not sliced, and would run for too long with this much more fuel. */

@@ -95,6 +95,8 @@ export class RunMemory {
   /** The keeper of the process's memory budget, or undefined if the current unit never waits for memory. */
   #guard: MemoryGuard | undefined;
   #nextCheckFuel = CHECK_FUEL;
+  /** The least memory that commands have held at any check of the current unit. */
+  #baseBytes = Infinity;
 
   constructor(private readonly guard: MemoryGuard | undefined, private readonly replyBytesMax: number) {}
 
@@ -106,6 +108,7 @@ export class RunMemory {
     this.shortage = undefined;
     this.#guard = unit.encoded === undefined ? undefined : this.guard;
     this.#nextCheckFuel = CHECK_FUEL;
+    this.#baseBytes = Infinity;
   }
 
   /**
@@ -124,6 +127,17 @@ export class RunMemory {
     if (this.#guard?.hasRoom(heldBytes + bytes) ?? true) return true;
     this.shortage = { bytes: COPIES_OF_REPLY * this.replyBytesMax, isGuess: true };
     return false;
+  }
+
+  /**
+   * Whether the unit holds so much that its next step could not copy it, so that it belongs in a worker. Its fuel tells
+   * little once that would allow for more than the largest reply, so the growth of the heap is measured instead.
+   */
+  holdsTooMuch(fuel: number): boolean {
+    const guard = this.#guard;
+    if (guard === undefined || fuel < CHECK_FUEL) return false;
+    this.#baseBytes = Math.min(this.#baseBytes, guard.workingBytes());
+    return BYTES_PER_FUEL * fuel > this.replyBytesMax && !guard.hasRoomToCopy(this.#baseBytes);
   }
 
   /** Whether the unit's reply may join those that its batch has already. */

@@ -29,10 +29,10 @@ const TRIAL_FUEL_MAX = 5000;
  */
 const PINNED_FUEL_MAX = 500;
 /** The most keys that a long unit may touch. With more it becomes large. */
-const SLICED_KEYS_MAX = 32_768;
+export const SLICED_KEYS_MAX = 32_768;
 /**
  * The thresholds for making a script large early, by extrapolating how many rows it will write. It must have touched
- * `keysMin` keys, and the estimate must exceed a record's limit on rows by the factor `margin`.
+ * `keysMin` keys, and with keys of other slots the estimate must exceed a record's limit on rows by the factor `margin`.
  */
 const FORECAST = { keysMin: 2048, margin: 1.5 };
 
@@ -85,14 +85,15 @@ export class RunMisses {
   }
 
   /**
-   * Whether a script seems about to write more rows than a record holds. The estimate assumes that it touches one key
+   * Whether a script seems about to write more keys than a run may. The estimate assumes that it touches one key
    * for each item of its longest reply, as when it deletes all keys that a large set lists. All its work until then
    * would be done again in a worker.
    */
   get #willOverflow(): boolean {
-    const { claims, overlay, longestReply } = this.rows;
+    const { claims, overlay, longestReply, usesOtherSlots } = this.rows;
     if (claims.length < FORECAST.keysMin) return false;
-    return longestReply * overlay.size / claims.length > FORECAST.margin * RECORD_ROWS_MAX;
+    const rowsMax = usesOtherSlots ? FORECAST.margin * RECORD_ROWS_MAX : SLICED_KEYS_MAX;
+    return longestReply * overlay.size / claims.length > rowsMax;
   }
 
   /**

@@ -10,10 +10,10 @@ import type { SlotParts } from "../slot.ts";
  */
 export const RECORD_BYTES_MAX = 3 << 20;
 export const RECORD_ROWS_MAX = 16_384;
-/** The most bytes that a run may write to its overlay before it is stopped. */
+/** The most bytes of an overlay that a record and its overflow records could take. */
 export const OVERLAY_BYTES_MAX = OVERFLOW_BYTES_MAX + RECORD_BYTES_MAX;
 
-/** Whether a run has outgrown all that a record could take, so that it need not go on. */
+/** Whether a run has outgrown all that a record could take, so that it can only be staged. */
 export function isHopeless({ size, bytes }: Overlay, publishedBytes: number): boolean {
   return size > RECORD_ROWS_MAX || bytes > OVERLAY_BYTES_MAX || publishedBytes > RECORD_BYTES_MAX;
 }
@@ -34,7 +34,7 @@ export function recordOverflow(
   }
   const excess = overlay.bytes + publishedBytes + replyBytes - RECORD_BYTES_MAX;
   if (excess <= 0) return undefined;
-  // A hopeless run was stopped before it wrote its key's row, so all its new pages look like scratch pages.
+  // A hopeless run may have been stopped before it wrote its key's row. Then all its new pages look like scratch pages.
   const fits = !isHopeless(overlay, publishedBytes) &&
     excess <= overflowBytes(parts, overlay, replyBytes) + overlay.scratch().bytes;
   if (fits) return undefined;

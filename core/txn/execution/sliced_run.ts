@@ -40,6 +40,11 @@ export class SlicedRun {
     return this.#state.scanned !== undefined;
   }
 
+  /** Whether the run has done so much work that it should not risk being abandoned once more. */
+  get isProlonged(): boolean {
+    return this.#run?.isProlonged === true;
+  }
+
   /** Runs one slice. Returns the run if it has finished; its result is then valid only in this turn. */
   advance(): Run | undefined {
     const run = this.#run ??= this.newRun();

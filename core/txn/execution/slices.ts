@@ -67,6 +67,11 @@ export class Turns {
     this.#runningMax = Math.max(1, scaled(RUNNING_MAX, budgeted));
   }
 
+  /** Whether a run gets no slices, because too many others have come before it. */
+  get isCrowded(): boolean {
+    return this.#runs.size > this.#runningMax;
+  }
+
   request(run: PausedRun): void {
     run.hasTurn = false;
     this.#runs.add(run);

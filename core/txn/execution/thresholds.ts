@@ -19,11 +19,22 @@ export function isLargeWork({ largeRows }: Setting, rows: number, fuel: number):
 }
 
 /**
- * The most rows of a finished run that is staged, and not repeated in a worker. By default that is any which a run may
- * write. With the lowest values of `largeRows`, units of a few rows still go this way, and others to a worker.
+ * The most rows of a finished run that is staged, and not repeated in a worker: by default 262,144, which the event
+ * loop's heap holds without long pauses. With the lowest values of `largeRows`, units of a few rows still go this way,
+ * and others to a worker.
  */
 export function finishedRowsMax({ largeRows }: Setting): number {
-  return largeRows + 4;
+  return Math.max(largeRows + 4, Math.floor(largeRows ** 2 / 1024));
+}
+
+/** The most bytes with which a run that no record holds goes on, in order to be staged: by default 256 MiB. */
+export function finishedBytesMax(setting: Setting): number {
+  return 1024 * finishedRowsMax(setting);
+}
+
+/** Whether a run may go on to be staged with this much, although no record holds it. */
+export function isStageable(setting: Setting, rows: number, bytes: number): boolean {
+  return rows <= finishedRowsMax(setting) && bytes <= finishedBytesMax(setting);
 }
 
 /** Whether a unit is large if it flushes this many keys. */

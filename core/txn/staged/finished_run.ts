@@ -3,6 +3,7 @@
  * where a worker would start a thread, fetch every row and do all the work again.
  */
 
+import type { Value } from "../../keyspace/drafts.ts";
 import type { Effect, RowName } from "../../keyspace/rows.ts";
 import type { Caller } from "../../platform/ports.ts";
 import type { Message } from "../batch.ts";
@@ -82,7 +83,7 @@ export class FinishedRun {
   }
 
   /** Returns what is to be staged and sent, and counts the keys as used. Call it once, if the run is current. */
-  take(): { effects: Effect[]; growth: number; messages: (Message | KeyEvent)[] } {
+  take(): { effects: Effect<Value>[]; growth: number; messages: (Message | KeyEvent)[] } {
     const { rows, messages: sent } = this.run;
     const { engine, owner: { slot } } = this.parts;
     const messages: (Message | KeyEvent)[] = [];
@@ -93,7 +94,7 @@ export class FinishedRun {
     engine.victims.tick();
     rows.touch();
     const { added, removed } = rows.overlay.change;
-    return { effects: inPartOrder(rows.overlay.split(slot).own), growth: added - removed, messages };
+    return { effects: inPartOrder(rows.overlay.lastingEffects()), growth: added - removed, messages };
   }
 
   close(): void {

@@ -20,7 +20,7 @@ import type { ErrorDetail } from "../../../proto/gen/kv/v1/kv.ts";
  * The most bytes of the pieces' results that are kept in memory. A unit with more goes to a worker, whose memory is
  * reserved.
  */
-const RESULT_BYTES_MAX = 16 << 20;
+export const RESULT_BYTES_MAX = 16 << 20;
 /** The results are copied this many times while they are joined. */
 const COPIES_OF_RESULT = 3;
 

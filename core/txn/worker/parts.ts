@@ -10,9 +10,10 @@ import { Outbox } from "../../../proto/gen/kv/v1/txn.ts";
 type PartSize = Pick<LargeUnit, "partRows" | "partBytes">;
 
 /** Orders the effects of a run on the event loop as those of a worker's parts: pages, keys, and what is to be deleted. */
-export function inPartOrder(effects: readonly Effect[]): Effect[] {
+export function inPartOrder<T extends Effect<Value>>(effects: readonly T[]): T[] {
   const kinds = [(space: number) => space === Space.Pages, isKeySpace, isCleanupSpace];
-  const ordered = kinds.flatMap((isOfKind) => effects.filter(({ space }) => isOfKind(space)));
+  const byKind = kinds.map((isOfKind) => effects.filter(({ space }) => isOfKind(space)));
+  const ordered = ([] as T[]).concat(...byKind);
   assert(ordered.length === effects.length, "a unit writes only keys, pages and what is to be deleted");
   return ordered;
 }

@@ -46,6 +46,10 @@ export class WorkerPool implements Workers {
     this.#all = Array.from({ length: WORKERS }, () => new PooledWorker(parts));
   }
 
+  get fuelMax(): number {
+    return fuelMaxOf(this.parts);
+  }
+
   take(): Worker | undefined {
     const { memoryGuard } = this.parts;
     const isAnyTaken = this.#all.some(({ isTaken }) => isTaken);
@@ -133,7 +137,7 @@ class PooledWorker {
    */
   #run({ unit, source, ending }: Pick<Running, "unit" | "source" | "ending">, isBrief: boolean): void {
     const { request, caller, config, isReadOnly, following, partRows, partBytes } = unit;
-    const { clock, random, threads, parse } = this.parts;
+    const { clock, random, parse } = this.parts;
     assert(caller.isAdmin || caller instanceof UserRights, "a caller is an admin or a user");
     this.#drop();
     if (!isBrief) this.#thread ??= this.#start();
@@ -144,7 +148,7 @@ class PooledWorker {
       user: caller instanceof UserRights ? caller.user : undefined,
       nowMs: Math.floor(clock.wallMs()),
       seed: random.bytes(16),
-      fuelMax: isBrief ? BRIEF.fuelMax : threads === undefined ? INLINE_FUEL_MAX : FUEL_MAX,
+      fuelMax: isBrief ? BRIEF.fuelMax : fuelMaxOf(this.parts),
       memoryBytesMax: Math.min(this.#memoryBytesMax, isBrief ? BRIEF.memoryBytesMax : Infinity),
       memory: this.#reservation?.grant,
     };
@@ -249,6 +253,10 @@ class PooledWorker {
   #post(message: ToRun): void {
     (this.#running?.brief?.host ?? this.#thread)?.post(message);
   }
+}
+
+function fuelMaxOf({ threads }: PoolParts): number {
+  return threads === undefined ? INLINE_FUEL_MAX : FUEL_MAX;
 }
 
 /** Counts a message from a run on the event loop, and returns whether that run needs a thread after all. */

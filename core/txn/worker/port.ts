@@ -115,6 +115,8 @@ export interface Worker {
 
 /** The workers of a node. */
 export interface Workers {
+  /** The most fuel that a large unit may spend. */
+  readonly fuelMax: number;
   /** Takes a free worker, or returns undefined while all are taken. */
   take(): Worker | undefined;
   close(): void;

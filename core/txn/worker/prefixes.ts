@@ -9,7 +9,7 @@ import { rangeOf } from "../../ring/keys.ts";
  * A large unit that declares more keys than this takes one grant for all keys with a common prefix, instead of one for
  * each key. Undeclared keys get single grants, up to `UNDECLARED_MAX` before each new prefix.
  */
-const DECLARED_MAX = 1000;
+export const DECLARED_MAX = 1000;
 const UNDECLARED_MAX = 32;
 /**
  * Once a large unit has taken grants for this many key prefixes, each further prefix is as short, and so covers as many

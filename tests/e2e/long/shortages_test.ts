@@ -27,7 +27,7 @@ Deno.test("shortages: an idle server that can start no thread still writes", nee
   const address = await server.ready("redis");
   const limit = (threads: string) =>
     succeeds("setpriv", ...user, "prlimit", "--pid", `${server.pid}`, `--nproc=${threads}:`);
-  const large = `EVAL "for i = 1, 17000 do redis.call('set', i, i) end return 1" 0`;
+  const large = `EVAL "for i = 1, 40000 do redis.call('set', i, i) end return 1" 0`;
   await limit("1");
   await pause(IDLE_MS);
   assertEquals(await redisReplies(address, `SET key ${"x".repeat(50_000)}`, "SAVE"), "+OK +OK");

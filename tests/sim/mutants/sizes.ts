@@ -3,13 +3,54 @@
 import { type Mutant, mutantsOf } from "./mutant.ts";
 
 export const SIZE_MUTANTS: readonly Mutant[] = [
-  ...mutantsOf("core", { test: "tests/unit/txn/any_size_test.ts" }, [
+  ...mutantsOf("core/txn", { test: "tests/unit/txn/going_on_test.ts" }, [
     [
       "the pages of a stopped run count as scratch pages",
-      "txn/execution/run_size.ts",
+      "execution/run_size.ts",
       "const fits = !isHopeless(overlay, publishedBytes) &&",
       "const fits =",
       "a COPY of 40 MB fails",
+    ],
+    [
+      "a long search begins again in a worker",
+      "execution/run.ts",
+      "? workers.fuelMax : UNIT_FUEL_MAX",
+      "? UNIT_FUEL_MAX : UNIT_FUEL_MAX",
+      "twice the queue costs ten times as much",
+    ],
+    [
+      "a run that outgrows a record begins again in a worker",
+      "execution/run.ts",
+      "if (!this.#mayBeStaged(overlay.size, overlay.bytes)) throw TOO_LARGE;",
+      "throw TOO_LARGE;",
+      "its work is done twice",
+    ],
+  ]),
+  ...mutantsOf("core/router", { test: "tests/unit/router/fruitless_test.ts" }, [
+    [
+      "the attempts of a long unit have no bound",
+      "lane_queue.ts",
+      "if (isOverdue && attempts >= FRUITLESS_ATTEMPTS_MIN) {",
+      "if (false) {",
+      "its client gets no reply",
+    ],
+  ]),
+  ...mutantsOf("core", { test: "tests/unit/memory/guard_test.ts" }, [
+    [
+      "a thread starts on top of the heap's free pages",
+      "platform/memory/guard.ts",
+      "    this.#shrinkIfInTheWay();\n",
+      "",
+      "the process outgrows its container",
+    ],
+  ]),
+  ...mutantsOf("core", { test: "tests/unit/memory/waiting_test.ts" }, [
+    [
+      "a unit on the event loop holds more than it could copy",
+      "txn/execution/run.ts",
+      "throw HOLDS_TOO_MUCH;",
+      ";",
+      "its next step outgrows the container",
     ],
   ]),
 ];

@@ -96,3 +96,29 @@ Deno.test("guard: a job that passes all data has its garbage collected early, un
     assert(heap.fullCollections <= 1);
   }
 });
+
+Deno.test("guard: the pages that the heap has left free go back before a thread comes on top of them", () => {
+  const { heap, guard } = guardedHeap(384 * MIB);
+  const clock = { sleep: () => Promise.resolve() };
+  heap.liveBytes = 40 * MIB;
+  new Reservation(guard, clock).release();
+  assertEquals(heap.shrinks, 0);
+  heap.garbageBytes = 220 * MIB;
+  guard.tidy();
+  assertEquals(heap.garbageBytes, 0);
+  new Reservation(guard, clock).release();
+  new Reservation(guard, clock).release();
+  assertEquals(heap.shrinks, 1);
+});
+
+Deno.test("guard: what a command has added to the heap must fit twice, without garbage and without the index", () => {
+  const { heap, guard, logged } = guardedHeap(1024 * MIB);
+  let indexBytes = 0;
+  guard.addIndex(() => indexBytes);
+  const baseBytes = guard.workingBytes();
+  indexBytes = 300 * MIB;
+  Object.assign(heap, { liveBytes: indexBytes + 200 * MIB, garbageBytes: 200 * MIB });
+  assert(guard.hasRoomToCopy(baseBytes));
+  heap.liveBytes += 100 * MIB;
+  assertEquals([guard.hasRoomToCopy(baseBytes), guard.hasRoom(200 * MIB), logged], [false, true, []]);
+});

@@ -13,6 +13,7 @@ export class TestHeap implements Heap {
   garbageBytes = 0;
   fullCollections = 0;
   youngCollections = 0;
+  shrinks = 0;
 
   constructor(private readonly clock?: TestClock) {}
 
@@ -25,6 +26,11 @@ export class TestHeap implements Heap {
     this.garbageBytes = 0;
     this.fullCollections++;
     this.clock?.advance(10);
+  }
+
+  shrink(): void {
+    this.garbageBytes = 0;
+    this.shrinks++;
   }
 }
 

@@ -3,10 +3,12 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { DataNode } from "../../../core/node/data_node.ts";
 import { Run } from "../../../core/txn/execution/run.ts";
+import { RunMemory } from "../../../core/txn/execution/run_memory.ts";
+import { WorkerPool } from "../../../core/txn/worker/pool.ts";
 import { FrontWorld, wire } from "../frontend/front_world.ts";
 import { world } from "../router/world.ts";
 import { intercept, observe } from "../txn/spies.ts";
-import { guardedHeap } from "./heap.ts";
+import { guardedHeap, MIB } from "./heap.ts";
 
 const VALUE = "x".repeat(100_000);
 
@@ -92,4 +94,21 @@ Deno.test("no room: only one connection goes on reading a large request", async 
   const clients = [front.connect(), front.connect()];
   for (const client of clients) await client.send(wire("set", "big", VALUE).slice(0, 50_000));
   assertEquals(clients.map(({ isPaused }) => isPaused), [false, true]);
+});
+
+Deno.test("no room: a command that could not copy what it holds goes to a worker without waiting", async () => {
+  const { heap, call } = await guardedWorld();
+  for (let i = 0; i < 4; i++) await call(`rpush list${" ".concat(VALUE).repeat(10)}`);
+  let workers = 0;
+  let mostBytes = 0;
+  using _workers = observe(WorkerPool.prototype, "take", () => {
+    workers++;
+    heap.liveBytes = 0;
+  });
+  using _runs = observe(RunMemory.prototype, "beginUnit", () => heap.liveBytes = 0);
+  using _heap = observe(Run.prototype, "spend", (_, [fuel]) => {
+    mostBytes = Math.max(mostBytes, heap.liveBytes += 2048 * fuel);
+  });
+  assertEquals([await call("sort list alpha store sorted"), workers], ["40", 1]);
+  assert(mostBytes < 48 * MIB, `${mostBytes} bytes`);
 });

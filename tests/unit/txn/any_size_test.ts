@@ -2,7 +2,6 @@
 
 import { assertEquals } from "@std/assert";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
-import { OVERLAY_BYTES_MAX } from "../../../core/txn/execution/run_size.ts";
 import { WorkerPool } from "../../../core/txn/worker/pool.ts";
 import { world } from "../router/world.ts";
 import { observe } from "./spies.ts";
@@ -52,14 +51,4 @@ Deno.test("any size: a large MULTI has all its replies, also of a long string th
   const replies = await run(connect().send([...writes, ...Array(4).fill("get long"), "get none"].join("; ")));
   const expected = [...writes.keys(), ...Array(4).fill(part.repeat(6)), "nil"].join("; ");
   assertEquals([isLarge, replies === expected], [true, true]);
-});
-
-Deno.test("any size: a command ends although its new pages outgrow a run before their key's row is written", async () => {
-  const { run, call, connect } = await world({ msn: 1 });
-  const element = "x".repeat(200_000);
-  const length = Math.ceil(OVERLAY_BYTES_MAX / element.length) + 1;
-  for (let i = 0; i < length; i++) await run(connect().send("", { calls: [["rpush", "jobs", element]] }));
-  assertEquals(await call("copy jobs saved"), "1");
-  assertEquals(await call("llen saved"), `${length}`);
-  assertEquals(await call("lindex saved -1") === element, true);
 });

@@ -117,7 +117,7 @@ export class Node {
           largeRows: 16_384,
           reserveBytes: 0,
         },
-        workers: { take: () => undefined, close: () => {} },
+        workers: { fuelMax: 0, take: () => undefined, close: () => {} },
         largeQueue: new LargeQueue(),
         indexes: {
           view: () => undefined,

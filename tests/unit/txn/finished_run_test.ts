@@ -49,7 +49,7 @@ Deno.test("finished run: a bulk change that outgrows a record is staged without 
 });
 
 Deno.test("finished run: a change that would outgrow a run goes to a worker before it is made", async () => {
-  using w = await finishedWorld({ largeRows: 16_384 });
+  using w = await finishedWorld({ largeRows: 4096 });
   let writtenRows = 0;
   using _ = observe(FinishedRun, "of", (_, [, run]) => writtenRows += run.rows.overlay.size);
   const pairs = Array.from({ length: 9000 }, (_, n) => `${n} ${`${n}`.padEnd(1000, ".")}`);

@@ -1,0 +1,108 @@
+/** A long unit goes on past the limits of an ordinary run, and ends whichever way it takes. */
+
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { upcomingAfter } from "../../../core/keyspace/tree/upcoming.ts";
+import { MOVABLE_STEP_FUEL_MAX, RunFuel, UNIT_FUEL_MAX } from "../../../core/txn/execution/run_fuel.ts";
+import { OVERLAY_BYTES_MAX, RECORD_ROWS_MAX } from "../../../core/txn/execution/run_size.ts";
+import { Turns } from "../../../core/txn/execution/slices.ts";
+import { SlicedRun } from "../../../core/txn/execution/sliced_run.ts";
+import { FinishedRun } from "../../../core/txn/staged/finished_run.ts";
+import { WorkerPool } from "../../../core/txn/worker/pool.ts";
+import { world } from "../router/world.ts";
+import { intercept, observe } from "./spies.ts";
+
+const FUEL_MAX = 3 * UNIT_FUEL_MAX;
+
+/** Gives a getter a fixed value for all instances, until the result is disposed of. */
+function fixed<T extends object>(prototype: T, name: keyof T, value: unknown): Disposable {
+  const getter = Object.getOwnPropertyDescriptor(prototype, name)!;
+  Object.defineProperty(prototype, name, { get: () => value, configurable: true });
+  return { [Symbol.dispose]: () => void Object.defineProperty(prototype, name, getter) };
+}
+
+async function countingWorld(config: Parameters<typeof world>[0] = {}) {
+  const base = await world({ msn: 1, ...config });
+  const counts = { workers: 0, staged: 0 };
+  const spies = new DisposableStack();
+  spies.use(observe(WorkerPool.prototype, "take", () => counts.workers++));
+  spies.use(observe(FinishedRun.prototype, "take", () => counts.staged++));
+  spies.use(fixed(WorkerPool.prototype, "fuelMax", FUEL_MAX));
+  const push = (key: string, elements: string[]) =>
+    base.run(base.connect().send("", { calls: [["rpush", key, ...elements]] }));
+  return { ...base, counts, spies, push, [Symbol.dispose]: () => spies.dispose() };
+}
+
+/** A world with the list `queue`, a search of which costs about this much fuel on the event loop. */
+async function costlyWorld(fuel: number) {
+  const w = await countingWorld();
+  const pages = 2000;
+  await w.push("queue", Array.from({ length: pages }, (_, i) => `${i}`.padEnd(600, ".")));
+  w.spies.use(intercept(RunFuel.prototype, "endStep", (endStep, run) => {
+    if (run.ofUnit < fuel) run.spent += MOVABLE_STEP_FUEL_MAX / 2;
+    return endStep();
+  }));
+  return { ...w, last: `${pages - 1}`.padEnd(600, ".") };
+}
+
+Deno.test("going on: a search that spends the fuel of several runs is not begun again", async () => {
+  using w = await costlyWorld(2 * UNIT_FUEL_MAX);
+  assertEquals(await w.call(`lpos queue ${w.last}`), "1999");
+  assertEquals(await w.call(`lrem queue 1 ${w.last}`), "1");
+  assertEquals(w.counts, { workers: 0, staged: 0 });
+});
+
+Deno.test("going on: a unit that spends all that a worker would give it is refused without one", async () => {
+  using w = await costlyWorld(FUEL_MAX + UNIT_FUEL_MAX);
+  assertMatch(await w.call(`lrem queue 1 ${w.last}`), new RegExp(`limit of ${FUEL_MAX} units of work`));
+  assertEquals([w.counts.workers, await w.call("llen queue")], [0, "2000"]);
+});
+
+Deno.test("going on: a unit gives way to long units that wait for its place", async () => {
+  using w = await costlyWorld(2 * UNIT_FUEL_MAX);
+  using _ = fixed(Turns.prototype, "isCrowded", true);
+  assertEquals([await w.call(`lpos queue ${w.last}`), w.counts.workers], ["1999", 1]);
+});
+
+Deno.test("going on: a unit that is abandoned after much work takes locks for its next run", async () => {
+  using w = await costlyWorld(2 * UNIT_FUEL_MAX);
+  using _ = observe(SlicedRun.prototype, "advance", (sliced) => {
+    if (sliced.isProlonged) Reflect.get(sliced, "parts").pausedRuns.abandonAll();
+  });
+  assertEquals([await w.call(`lpos queue ${w.last}`), w.counts.workers], ["1999", 1]);
+});
+
+Deno.test("going on: a command that changes more rows than a record holds is staged without a worker", async () => {
+  using w = await countingWorld();
+  const elements = Array.from({ length: RECORD_ROWS_MAX + 100 }, (_, i) => `${i}`.padEnd(600, "."));
+  for (let at = 0; at < elements.length; at += 2000) await w.push("list", elements.slice(at, at + 2000));
+  assertEquals(await w.call("copy list copy"), "1");
+  assertEquals(await w.call("sort list alpha store sorted"), `${elements.length}`);
+  assertEquals(w.counts, { workers: 0, staged: 2 });
+  assertEquals(
+    await w.call("lindex copy -1; lindex sorted -1"),
+    `${elements.at(-1)}; ${elements.toSorted().at(-1)}`,
+  );
+});
+
+for (const [largeRows, way] of [[16_384, "staged"], [4096, "workers"]] as const) {
+  Deno.test(`going on: a command ends although its new pages outgrow all overflow records: ${way}`, async () => {
+    using w = await countingWorld({ largeRows });
+    const element = "x".repeat(200_000);
+    const length = Math.ceil(OVERLAY_BYTES_MAX / element.length) + 1;
+    for (let i = 0; i < length; i++) await w.push("jobs", [element]);
+    assertEquals(await w.call("copy jobs saved"), "1");
+    assertEquals(w.counts, { workers: 0, staged: 0, [way]: 1 });
+    assert(await w.call("llen saved; lindex saved -1") === `${length}; ${element}`);
+  });
+}
+
+Deno.test("going on: a scan names only those of its next pages that a fetch takes", () => {
+  let reads = 0;
+  const pages = new Proxy([...Array(1000).keys()], {
+    get: (all, at) => {
+      if (at !== "length") reads++;
+      return Reflect.get(all, at);
+    },
+  });
+  assertEquals([upcomingAfter(pages, 4)().take(2).toArray(), reads], [[5, 6], 2]);
+});
