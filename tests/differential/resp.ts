@@ -37,6 +37,8 @@ export function show({ mark, text, items }: Resp): string {
   return mark + (items === undefined ? JSON.stringify(text) : `[${items.map(show).join(" ")}]`);
 }
 
+const END = "the end of the replies";
+
 /** A connection to a server on loopback. */
 export class Connection implements Disposable {
   #input = "";
@@ -52,14 +54,29 @@ export class Connection implements Disposable {
 
   /** Sends the commands as one pipeline, and returns a reply for each. */
   async send(commands: readonly (readonly string[])[]): Promise<Resp[]> {
+    await this.#write(commands);
+    const replies: Resp[] = [];
+    while (replies.length < commands.length) replies.push(await this.next());
+    return replies;
+  }
+
+  /** Like {@link send}, for replies of many MiB. They are parsed only once, when an `ECHO` behind them has come. */
+  async sendForLargeReplies(commands: readonly (readonly string[])[]): Promise<Resp[]> {
+    await this.#write([...commands, ["echo", END]]);
+    for (let tail = ""; !tail.endsWith(`${END}\r\n`);) {
+      tail = tail.slice(-END.length - 2) + await this.#read();
+    }
+    const replies: Resp[] = [];
+    while (replies.length <= commands.length) replies.push(await this.next());
+    return replies.slice(0, -1);
+  }
+
+  async #write(commands: readonly (readonly string[])[]): Promise<void> {
     const bulk = (word: string) => `$${word.length}\r\n${word}\r\n`;
     const bytes = bytesFromBinary(
       commands.map((args) => `*${args.length}\r\n${args.map(bulk).join("")}`).join(""),
     );
     for (let at = 0; at < bytes.length;) at += await this.socket.write(bytes.subarray(at));
-    const replies: Resp[] = [];
-    while (replies.length < commands.length) replies.push(await this.next());
-    return replies;
   }
 
   /** The next reply or message. */
@@ -70,10 +87,17 @@ export class Connection implements Disposable {
         this.#input = this.#input.slice(parsed[1]);
         return parsed[0];
       }
-      const length = await this.socket.read(this.#buffer);
-      if (length === null) throw new Error("the server closed the connection");
-      this.#input += readBinary(this.#buffer, 0, length);
+      await this.#read();
     }
+  }
+
+  /** Adds what arrives next to the input, and returns it. */
+  async #read(): Promise<string> {
+    const length = await this.socket.read(this.#buffer);
+    if (length === null) throw new Error("the server closed the connection");
+    const text = readBinary(this.#buffer, 0, length);
+    this.#input += text;
+    return text;
   }
 
   [Symbol.dispose](): void {

@@ -1,5 +1,6 @@
 /** What the test suite consists of: stages of jobs, which can run in any order. Each job belongs to one tier. */
 
+import { FAMILIES } from "../differential/thresholds/families.ts";
 import { createHash } from "node:crypto";
 import { readdirSync } from "node:fs";
 import { resolve } from "node:path";
@@ -78,6 +79,8 @@ const DAY_MS = 86_400_000;
 const FUZZ_SECONDS = "60";
 /** It runs with the fuzz tests, and not with its directory. */
 const LISTENERS_FUZZ_TEST = "tests/e2e/long/listeners_fuzz_test.ts";
+/** It has a stage of its own, with a job for each family of commands. */
+const THRESHOLDS_TEST = "tests/e2e/long/thresholds_test.ts";
 /** The files whose load is not that of their directory. */
 const LOADS: Readonly<Record<string, Job["load"]>> = {
   "tests/e2e/transactions_test.ts": "contention",
@@ -109,7 +112,15 @@ export function stages(binary: Binary = "packed", nowMs = Date.now()): Stage[] {
     TABLES.map((_, i) => TABLES[(hash + i * 7) % TABLES.length]!.name)
       .map((name) => command(name, ...SIM, "transfers", name, "--seed", `${seed}`));
   const unit = testFiles("tests/unit", "cpu");
-  const longE2e = testFiles("tests/e2e/long", "servers").filter(({ name }) => name !== LISTENERS_FUZZ_TEST);
+  const longE2e = testFiles("tests/e2e/long", "servers")
+    .filter(({ name }) => name !== LISTENERS_FUZZ_TEST && name !== THRESHOLDS_TEST);
+  const families = Deno.env.get("KV_THRESHOLD_FAMILIES")?.split(",") ?? Object.keys(FAMILIES);
+  const thresholds = families.flatMap((family) =>
+    withEnv([{ ...testFile(THRESHOLDS_TEST, "servers"), name: `${THRESHOLDS_TEST} ${family}` }], {
+      KV_THRESHOLD_FAMILIES: family,
+      KV_THRESHOLD_SEED: Deno.env.get("KV_THRESHOLD_SEED") ?? `${seedOfDay}`,
+    })
+  );
   // The image needs a packed bin/kv. The nightly workflow runs these jobs on a machine of their own.
   const hasContainers = binary === "packed" && Deno.env.get("KV_CONTAINERS") !== "elsewhere";
   const containers = testFiles("tests/containers", "alone").map((job) => ({ ...job, needsBuild: true }));
@@ -158,6 +169,7 @@ export function stages(binary: Binary = "packed", nowMs = Date.now()): Stage[] {
     stage("long-simulation", "many seeds of each simulator, by the date", { long: seeds("long", seedOfDay) }),
     stage("all-transfers", "the other transfer tables", { long: tables(seedOfDay).slice(2) }),
     stage("long-e2e", "tests/e2e/long", { long: longE2e }),
+    stage("thresholds", "each family of commands on both sides of each threshold", { long: thresholds }),
     ...hasContainers ? [stage("containers", "the image, Compose and the chart", { long: containers })] : [],
     stage("upgrade", "upgrades from the programs of earlier releases", {
       long: testFiles("tests/releases", "servers"),

@@ -1,0 +1,181 @@
+/** Commands whose size follows from a list of distinct elements, by family. */
+
+export type Commands = readonly (readonly string[])[];
+
+/** The commands that are to reach a threshold, with those that make their input and those that read their effect. */
+export interface Trial {
+  readonly before?: Commands;
+  /** One command, a pipeline, or a MULTI. */
+  readonly commands: Commands;
+  readonly after?: Commands;
+  /** Whether Redis leaves the order of the replies' items open. */
+  readonly isUnordered?: boolean;
+  /** What Redis gets instead, if it may lack the module. It must have the same replies. */
+  readonly inRedis?: Trial;
+}
+
+export type TrialOf = (elements: readonly string[]) => Trial;
+
+/** The most bytes, and the most elements, in one command that only makes input. */
+const FILL = { bytes: 256 << 10, elements: 1000 };
+
+/** Returns commands of a modest size that add all elements. */
+function fill(start: string, elements: readonly string[], wordsOf = alone): Commands {
+  const step = Math.max(1, Math.min(FILL.elements, Math.floor(FILL.bytes / elements[0]!.length)));
+  return Array.from({ length: Math.ceil(elements.length / step) }, (_, n) => [
+    ...start.split(" "),
+    ...elements.slice(n * step, (n + 1) * step).flatMap((element, i) => wordsOf(element, n * step + i)),
+  ]);
+}
+
+const alone = (element: string, _index: number) => [element];
+const scored = (element: string, index: number) => [`${index % 1000}`, element];
+const named = (element: string, index: number) => [`k${index}`, element];
+const placed = (element: string, index: number) => [`${index % 100 / 100}`, `${index % 97 / 100}`, element];
+const names = (elements: readonly string[]) => elements.map((_, index) => `k${index}`);
+const lines = (...texts: string[]): Commands => texts.map((text) => text.split(" "));
+const multi = (commands: Commands): Commands => [["multi"], ...commands, ["exec"]];
+const script = (text: string, ...keys: string[]): Commands => [["eval", text, `${keys.length}`, ...keys]];
+
+/** Returns a maker of trials on one kind of input, whose effects the same commands read. */
+function on(before: (elements: readonly string[]) => Commands, after: Commands, isUnordered = false) {
+  return (commands: string | ((elements: readonly string[]) => Commands)): TrialOf => (elements) => ({
+    before: before(elements),
+    commands: typeof commands === "string" ? lines(commands) : commands(elements),
+    after,
+    isUnordered,
+  });
+}
+
+const onList = on((all) => fill("rpush from", all), lines("llen from", "lindex from -1", "lrange to 0 -1"));
+const onSet = on((all) => fill("sadd from", all), lines("scard from", "smembers to"), true);
+const onSortedSet = on(
+  (all) => fill("zadd from", all, scored),
+  lines("zcard from", "zrange to 0 -1 withscores"),
+);
+const onHash = on((all) => fill("hset from", all, named), lines("hlen from", "hvals to"), true);
+const onStream = on(
+  (all) => all.map((element, i) => ["xadd", "from", `${i + 1}-0`, "field", element]),
+  lines("xlen from", "xrange to - +"),
+);
+const onString = on(
+  (all) => fill("", all).map((words) => ["append", "from", words.join("")]),
+  lines("strlen from", "get to"),
+);
+const onKeys = on((all) => fill("mset", all, named), lines("dbsize", "get k0"));
+const onPlaces = on((all) => fill("geoadd from", all, placed), lines("zrange to 0 -1 withscores"));
+
+function document(text: string): Trial {
+  return {
+    commands: [["json.set", "to", "$", text]],
+    after: lines("json.get to"),
+    inRedis: { commands: [["set", "to", text]], after: lines("get to") },
+  };
+}
+
+export const FAMILIES: Readonly<Record<string, Readonly<Record<string, TrialOf>>>> = {
+  lists: {
+    rpush: (all) => ({ commands: [["rpush", "to", ...all]], after: lines("lrange to 0 -1") }),
+    lrange: onList("lrange from 0 -1"),
+    lpop: onList((all) => lines(`lpop from ${all.length}`)),
+    lpos: onList((all) => [["lpos", "from", all.at(-1)!]]),
+    lrem: onList((all) => [["lrem", "from", "1", all.at(-1)!]]),
+    copy: onList("copy from to"),
+    rename: onList("rename from to"),
+    sort: onList("sort from alpha desc store to"),
+  },
+  sets: {
+    sadd: (all) => ({ commands: [["sadd", "to", ...all]], after: lines("smembers to"), isUnordered: true }),
+    srem: onSet((all) => [["srem", "from", ...all]]),
+    sinter: onSet("sinter from from"),
+    sunionstore: onSet("sunionstore to from"),
+    sdiffstore: onSet("sdiffstore to from absent"),
+  },
+  zsets: {
+    zadd: (all) => ({ commands: [["zadd", "to", ...all.flatMap(scored)]], after: lines("zrange to 0 -1") }),
+    zrem: onSortedSet((all) => [["zrem", "from", ...all]]),
+    zrange: onSortedSet("zrange from 0 -1 withscores"),
+    zremrangebyrank: onSortedSet("zremrangebyrank from 1 -1"),
+    zrangestore: onSortedSet("zrangestore to from 0 -1"),
+    zunionstore: onSortedSet("zunionstore to 1 from weights 2"),
+  },
+  hashes: {
+    hset: (all) => ({
+      commands: [["hset", "to", ...all.flatMap(named)]],
+      after: lines("hvals to"),
+      isUnordered: true,
+    }),
+    hmget: onHash((all) => [["hmget", "from", ...names(all)]]),
+    hdel: onHash((all) => [["hdel", "from", ...names(all)]]),
+    hexpire: onHash((all) => [["hexpire", "from", "100000", "fields", `${all.length}`, ...names(all)]]),
+    copy: onHash("copy from to"),
+  },
+  streams: {
+    xadd: (all) => ({
+      commands: [["xadd", "to", "1-0", ...all.flatMap(named)]],
+      after: lines("xrange to - +"),
+    }),
+    xrange: onStream("xrange from - +"),
+    xreadgroup: onStream(() =>
+      multi(lines("xgroup create from group 0", "xreadgroup group group reader streams from >"))
+    ),
+    xtrim: onStream("xtrim from maxlen 1"),
+    copy: onStream("copy from to"),
+  },
+  strings: {
+    set: (all) => ({ commands: [["set", "to", all.join("")]], after: lines("get to") }),
+    setrange: (all) => ({
+      commands: [["set", "to", all[0]!], ["setrange", "to", "1", all.slice(1).join("")]],
+      after: lines("get to"),
+    }),
+    getdel: onString("getdel from"),
+    bitcount: onString("bitcount from"),
+    bitop: onString("bitop not to from"),
+    pfadd: (all) => ({ commands: [["pfadd", "to", ...all]], after: lines("pfcount to") }),
+  },
+  geo: {
+    geoadd: (all) => ({
+      commands: [["geoadd", "to", ...all.flatMap(placed)]],
+      after: lines("zrange to 0 -1"),
+    }),
+    geosearch: (all) => ({
+      ...onPlaces("geosearch from fromlonlat 0 0 byradius 500 km")(all),
+      isUnordered: true,
+    }),
+    geosearchstore: onPlaces("geosearchstore to from fromlonlat 0 0 byradius 500 km"),
+  },
+  json: {
+    array: (all) => document(JSON.stringify(all)),
+    object: (all) => document(`{${all.map((name, index) => `"${name}":${index}`).join()}}`),
+  },
+  keys: {
+    mset: (all) => ({ commands: [["mset", ...all.flatMap(named)]], after: [["mget", ...names(all)]] }),
+    mget: onKeys((all) => [["mget", ...names(all)]]),
+    del: onKeys((all) => [["del", ...names(all)]]),
+  },
+  transactions: {
+    pipeline: (all) => ({
+      commands: all.map((element, index) => ["set", ...named(element, index)]),
+      after: [["mget", ...names(all)]],
+    }),
+    sets: (all) => ({
+      commands: multi(all.map((element, index) => ["set", ...named(element, index)])),
+      after: [["mget", ...names(all)]],
+    }),
+    gets: onKeys((all) => multi(names(all).map((key) => ["get", key]))),
+    scratch: onList(() => multi(lines("copy from to", "copy from other", "del to other"))),
+  },
+  scripts: {
+    spread: onList(() =>
+      script(
+        "for i, each in ipairs(redis.call('lrange', KEYS[1], 0, -1)) do redis.call('set', 'k' .. i, each) end " +
+          "return redis.call('get', 'k1')",
+        "from",
+      )
+    ),
+    move: onList(() =>
+      script("while redis.call('lmove', KEYS[1], KEYS[2], 'left', 'right') do end", "from", "to")
+    ),
+    read: onList(() => script("return redis.call('lrange', KEYS[1], 0, -1)", "from")),
+  },
+};
