@@ -51,8 +51,10 @@ export interface UpstreamListener {
   /** Reports that an upstream may have become ready, or may be opened again. */
   changed(): void;
   invalidated(upstream: Upstream, invalidation: Invalidation): void;
-  /** Delivers a published message from the node, or undefined if the node has dropped messages. */
-  published(upstream: Upstream, message: Published | undefined): void;
+  /** Delivers a published message from the node. */
+  published(upstream: Upstream, message: Published): void;
+  /** Tells that the node has dropped messages: those for this pattern, or else any. */
+  dropped(costlyPattern: Uint8Array | undefined): void;
 }
 
 interface Pending {
@@ -277,10 +279,10 @@ export class Upstream {
     if (at > SLOW_EVENT_BYTES) { for (const { progress } of this.#pending.values()) progress?.(); }
   }
 
-  #dispatch({ id, body }: RedisEvent): void {
+  #dispatch({ id, body, costlyPattern }: RedisEvent): void {
     if (body?.$case === "published") return this.listener.published(this, body.published);
     if (body?.$case === "invalidation") return this.listener.invalidated(this, body.invalidation);
-    if (body?.$case === "gap") return this.listener.published(this, undefined);
+    if (body?.$case === "gap") return this.listener.dropped(costlyPattern);
     if (body?.$case === "progress") {
       this.#pending.get(body.progress)?.progress?.();
       return this.#continueUpload(body.progress);

@@ -28,8 +28,10 @@ export class Upstreams implements RingListener, UpstreamListener {
   readonly onOpened = this.#opened.add;
   readonly #broke = new Listeners<[Upstream, KvError]>();
   readonly onBroke = this.#broke.add;
-  readonly #published = new Listeners<[Upstream, Published | undefined]>();
+  readonly #published = new Listeners<[Upstream, Published]>();
   readonly onPublished = this.#published.add;
+  readonly #dropped = new Listeners<[costlyPattern: Uint8Array | undefined]>();
+  readonly onDropped = this.#dropped.add;
   readonly #invalidations = new Listeners<[Upstream, Invalidation]>();
   readonly onInvalidation = this.#invalidations.add;
   readonly #rings = new Listeners<[Ring]>();
@@ -248,8 +250,12 @@ export class Upstreams implements RingListener, UpstreamListener {
     this.#broke.emit(upstream, error);
   }
 
-  published(upstream: Upstream, message: Published | undefined): void {
+  published(upstream: Upstream, message: Published): void {
     this.#published.emit(upstream, message);
+  }
+
+  dropped(costlyPattern: Uint8Array | undefined): void {
+    this.#dropped.emit(costlyPattern);
   }
 
   changed(): void {

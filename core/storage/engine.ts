@@ -300,6 +300,11 @@ export class Engine {
     this.identity = identity;
   }
 
+  /** Slows all writes down while `isBehind` says that a consumer of the commits cannot keep up. */
+  throttleWhile(isBehind: () => boolean): void {
+    this.#throttle.isConsumerBehind = isBehind;
+  }
+
   /** A live view of the slot. */
   slot(slot: number): SlotView {
     return this.#slot(slot);

@@ -36,6 +36,8 @@ export class WriteThrottle {
    * delayed.
    */
   #untilMs: number | undefined;
+  /** Tells whether something else that every commit feeds is behind. Each write to the log then waits for it. */
+  isConsumerBehind = (): boolean => false;
 
   /**
    * `isReclaiming` tells whether a compaction or a checkpoint is in progress. Otherwise throttling would gain nothing.
@@ -63,6 +65,11 @@ export class WriteThrottle {
 
   /** Whether the next group must wait. The log polls it. */
   mustWait(): boolean {
+    if (this.isConsumerBehind()) {
+      const nowMs = this.clock.monotonicMs();
+      this.#untilMs ??= nowMs + WAIT_MS_MAX;
+      if (nowMs < this.#untilMs) return true;
+    }
     if (this.#debtBytes < DEBT_BYTES_MIN) return false;
     const nowMs = this.clock.monotonicMs();
     this.#untilMs ??= nowMs + Math.min(WAIT_MS_MAX, this.#debtBytes / BYTES_PER_MS_MIN);

@@ -35,11 +35,11 @@ export class Audience {
   channelBytes = 0;
   patternBytes = 0;
 
-  /** @param reportGap tells the front end that messages were lost */
+  /** @param reportGap tells the front end that messages for this pattern may have been lost */
   constructor(
     readonly caller: Caller,
     readonly send: (message: Published) => void,
-    readonly reportGap: () => void,
+    readonly reportGap: (pattern: string) => void,
   ) {}
 }
 
@@ -68,7 +68,7 @@ export class Channels implements Subscribers {
   readonly #deliveries: Deliveries;
 
   constructor(clock: Clock, budgeted?: Budgeted) {
-    this.#deliveries = new Deliveries(clock, () => this.#reportGap());
+    this.#deliveries = new Deliveries(clock);
     this.#channelBytesMax = subscriptionBytesMax(budgeted);
   }
 
@@ -81,15 +81,25 @@ export class Channels implements Subscribers {
     return this.#deliveries.isBehind;
   }
 
+  /** Whether so many messages wait for that, that writes should slow down. */
+  get isCrowded(): boolean {
+    return this.#deliveries.isCrowded;
+  }
+
   /** Calls back when the messages that have committed so far are sent. Normally that is at once. */
   afterDeliveries(send: () => void): void {
     this.#deliveries.add({ bytes: 0, send });
   }
 
-  /** Tells those who subscribe to any pattern that they may have missed messages. */
-  #reportGap(): void {
-    const audiences = this.#tables.get(Topic.PATTERN)!.values().flatMap((counts) => counts.keys());
-    for (const audience of new Set(audiences)) audience.reportGap();
+  /**
+   * Tells the subscribers of a costly pattern that they may have missed a message. They are closed, so the messages that
+   * wait need not try it.
+   */
+  #giveUp(pattern: string): void {
+    for (const audience of [...this.#tables.get(Topic.PATTERN)!.get(pattern)?.keys() ?? []]) {
+      this.set(audience, Topic.PATTERN, pattern, 0);
+      audience.reportGap(pattern);
+    }
   }
 
   /**
@@ -212,7 +222,10 @@ export class Channels implements Subscribers {
         place,
       });
     };
-    const send = () => this.#forEachMatch(channel, isSharded, key, search, sendTo);
+    const send = () => {
+      for (const pattern of search?.skipped ?? []) this.#giveUp(pattern);
+      this.#forEachMatch(channel, isSharded, key, search, sendTo);
+    };
     this.#deliveries.add({ search, bytes: channel.length + text.length, send });
   }
 

@@ -9,6 +9,11 @@ const OWN_FUEL = 10;
 /** The fuel beyond that, which the messages of one turn share. */
 const TURN_FUEL = 5000;
 const STEP_FUEL = 500;
+/**
+ * When the waiting deliveries take this much memory, writes are slowed down, and a pattern that takes more than one step
+ * by itself is given up.
+ */
+const CROWDED_BYTES = 4 << 20;
 /** When the waiting deliveries take this much memory, the oldest must go at once. */
 const WAITING_BYTES_MAX = 16 << 20;
 /** What a waiting delivery takes in memory, besides its texts. */
@@ -20,7 +25,10 @@ export interface Delivery {
   readonly search?: PatternSearch | undefined;
   /** The size of its channel and payload. */
   readonly bytes: number;
-  /** Sends it to the subscribers of its channel, and of the patterns that the search has found. */
+  /**
+   * Sends it to the subscribers of its channel, and of the patterns that the search has found. Those of the patterns
+   * that it has skipped get a gap.
+   */
   send(): void;
 }
 
@@ -33,12 +41,16 @@ export class Deliveries {
   /** What is left of `TURN_FUEL`. */
   #turnFuel = TURN_FUEL;
 
-  /** @param gaveUp is called when messages were sent before all patterns had been tried */
-  constructor(private readonly clock: Clock, private readonly gaveUp: () => void) {}
+  constructor(private readonly clock: Clock) {}
 
   /** Whether some messages have committed, and are not sent yet. */
   get isBehind(): boolean {
     return this.#waiting.size > 0;
+  }
+
+  /** Whether so many messages wait that their publishers should slow down. */
+  get isCrowded(): boolean {
+    return this.#waitingBytes > CROWDED_BYTES;
   }
 
   add(delivery: Delivery): void {
@@ -58,22 +70,18 @@ export class Deliveries {
     return search.isDone;
   }
 
-  /**
-   * Sends the oldest messages if too many wait. That holds their publishers up, as without a queue. If one step is not
-   * enough to match a message, all that wait are sent without further matching.
-   */
+  /** Sends the oldest messages if too many wait. That holds their publishers up, as without a queue. */
   #makeRoom(): void {
     for (const delivery of this.#waiting) {
       if (this.#waitingBytes <= WAITING_BYTES_MAX) return;
-      if (delivery.search?.isDone === false) delivery.search.advance(STEP_FUEL);
-      if (delivery.search?.isDone === false) return this.#giveUp();
+      while (delivery.search?.isDone === false) this.#step(delivery.search);
       this.#send(delivery);
     }
   }
 
-  #giveUp(): void {
-    this.gaveUp();
-    for (const delivery of this.#waiting) this.#send(delivery);
+  #step(search: PatternSearch): void {
+    search.advance(STEP_FUEL);
+    if (this.isCrowded) search.skipIfCostly(STEP_FUEL);
   }
 
   #send(delivery: Delivery): void {
@@ -89,7 +97,7 @@ export class Deliveries {
     for (const delivery of this.#waiting) {
       const { search } = delivery;
       while (search?.isDone === false && this.#waiting.has(delivery)) {
-        search.advance(STEP_FUEL);
+        this.#step(search);
         if (pacer.isDue) await pacer.pause();
       }
       if (this.#waiting.has(delivery)) this.#send(delivery);

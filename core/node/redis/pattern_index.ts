@@ -60,8 +60,12 @@ export class PatternIndex {
 export class PatternSearch {
   /** The patterns that have matched so far. One that was removed and added again may be tried twice. */
   readonly found = new Set<string>();
+  /** The patterns that {@link skipIfCostly} has given up. */
+  skipped: string[] | undefined = undefined;
   isDone = false;
   #match: GlobMatch | undefined;
+  /** The fuel that `#match` has used so far. */
+  #matchFuel = 0;
 
   constructor(private readonly candidates: Iterator<string, undefined>, private readonly channel: string) {}
 
@@ -72,11 +76,20 @@ export class PatternSearch {
       const match = this.#match ?? this.#nextMatch();
       this.isDone = match === undefined;
       if (match === undefined) break;
-      fuel += PATTERN_FUEL + match.advance(fuelMax - fuel);
+      const used = PATTERN_FUEL + match.advance(fuelMax - fuel);
+      fuel += used;
+      this.#matchFuel = used + (match === this.#match ? this.#matchFuel : 0);
       if (match.result) this.found.add(match.pattern);
       this.#match = match.result === undefined ? match : undefined;
     }
     return fuel;
+  }
+
+  /** Gives up the pattern that is being tried, if it alone has used this much fuel. */
+  skipIfCostly(fuel: number): void {
+    if (this.#match === undefined || this.#matchFuel < fuel) return;
+    (this.skipped ??= []).push(this.#match.pattern);
+    this.#match = undefined;
   }
 
   #nextMatch(): GlobMatch | undefined {

@@ -79,7 +79,6 @@ const KINDS: ReadonlyMap<BatchKind, Batch["kind"]> = new Map([
   [BatchKind.INQUIRY, "inquiry"],
 ]);
 const LATE = new KvError("unavailable", "the command has reached the node too late; nothing was done");
-const GAP = { $case: "gap", gap: true } as const;
 const UNREAD = new KvError("outcome-unknown", "the front end has not read its earlier replies");
 
 /** The dependencies that all streams of a node share. */
@@ -138,7 +137,7 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
     this.#audience = new Audience(
       caller,
       (message) => this.#publish(message),
-      () => this.#unsent.add(0, GAP),
+      (pattern) => this.#unsent.addGap(bytesFromBinary(pattern)),
     );
     this.#unsent.greet(parts.nodeId);
   }
@@ -518,7 +517,7 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
     const bytes = name.length + channel.length + payload.length;
     const isFull = this.#unsent.isFullFor(bytes);
     if (!isFull) this.#unsent.add(0, { $case: "published", published }, bytes);
-    else if (!this.#hasGap) this.#unsent.add(0, GAP);
+    else if (!this.#hasGap) this.#unsent.addGap();
     this.#hasGap = isFull;
   }
 }

@@ -78,6 +78,18 @@ export class SendBuffer {
     if (contentBytes <= PART_BYTES || this.outgoing.isLocal) {
       this.#addWhole({ id, body }, contentBytes + EVENT_BYTES);
     } else this.#addInParts(piecesOf(id, body));
+    this.#schedule();
+  }
+
+  /** Queues the report that messages were dropped: only those for this pattern, if one is given. */
+  addGap(costlyPattern?: Uint8Array): void {
+    if (this.#isClosed) return;
+    const event: RedisEvent = { id: 0, body: { $case: "gap", gap: true }, costlyPattern };
+    this.#addWhole(event, (costlyPattern?.length ?? 0) + EVENT_BYTES);
+    this.#schedule();
+  }
+
+  #schedule(): void {
     if (this.bytes >= MESSAGE_BYTES) return this.flush();
     if (this.#isScheduled) return;
     this.#isScheduled = true;

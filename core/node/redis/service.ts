@@ -45,6 +45,7 @@ export class RedisService {
   constructor(private readonly parts: ServiceParts) {
     this.runningTimes = new RunningTimes(parts.clock);
     this.#channels = new Channels(parts.clock, parts.memoryGuard);
+    parts.engine.throttleWhile(() => this.#channels.isCrowded);
     this.#waits = new KeyWaits(parts.engine, parts.ownership);
     this.#history = new MessageHistory(parts.engine, parts.ownership, parts.memoryGuard);
     parts.ownership.onEnd((slot) => this.#tracking.forEach((tracked) => tracked.ended(slot)));

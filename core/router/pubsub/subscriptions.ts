@@ -100,6 +100,7 @@ export class Subscriptions {
   ) {
     upstreams.onOpened((upstream) => this.#send(upstream, [...this.#byName.keys()]));
     upstreams.onPublished((upstream, message) => this.#deliver(upstream, message));
+    upstreams.onDropped((costlyPattern) => this.#dropped(costlyPattern));
     upstreams.onRing(() => this.#ringChanged());
     upstreams.onRing(events.follower());
     upstreams.onBroke((upstream, error) => {
@@ -323,8 +324,15 @@ export class Subscriptions {
     this.#connect();
   }
 
-  #deliver(upstream: Upstream, message: Published | undefined): void {
-    if (message === undefined) return this.#gap("the front end has fallen too far behind a node's messages");
+  #dropped(costlyPattern: Uint8Array | undefined): void {
+    if (costlyPattern === undefined) {
+      return this.#gap("the front end has fallen too far behind a node's messages");
+    }
+    const subscribers = this.#byName.get(nameOf(WireTopic.PATTERN, readBinary(costlyPattern))) ?? [];
+    this.#gap("its pattern is too costly to match at the rate of the messages", subscribers);
+  }
+
+  #deliver(upstream: Upstream, message: Published): void {
     if (
       this.#byName.size === 0 ||
       (message.place !== undefined && !this.#feeds.reached(upstream, message.place))

@@ -56,14 +56,14 @@ export const COSTLY_TEXT_MUTANTS: readonly Mutant[] = [
     FROZEN,
   ], [
     "costly text: waiting messages are dropped silently",
-    "deliveries.ts",
-    "    this.gaveUp();\n",
+    "channels.ts",
+    "      audience.reportGap(pattern);\n",
     "",
     "subscribers miss messages without knowing",
   ], [
     "costly text: a burst of ordinary messages ends in a gap",
-    "deliveries.ts",
-    "if (delivery.search?.isDone === false) delivery.search.advance(STEP_FUEL);",
+    "pattern_index.ts",
+    " || this.#matchFuel < fuel",
     "",
     "subscribers of ordinary patterns are closed",
   ]]),

@@ -78,7 +78,7 @@ Deno.test("costly patterns: the notifications of one turn share their fuel", asy
   assertEquals(got.length, 20);
 });
 
-Deno.test("costly patterns: if too many messages wait, only the subscribers of patterns get a gap", async () => {
+Deno.test("costly patterns: if too many messages wait, only the subscribers of the costly pattern get a gap", async () => {
   const { channels, got } = subscribed();
   const plain: string[] = [];
   const audience = new Audience(
@@ -86,7 +86,7 @@ Deno.test("costly patterns: if too many messages wait, only the subscribers of p
     ({ payload }) => plain.push(`${payload.length}`),
     () => plain.push("gap"),
   );
-  channels.set(audience, Topic.CHANNEL, "other", 1);
+  channels.set(audience, Topic.PATTERN, "o*", 1);
   channels.publish(LONG, "first");
   channels.afterDeliveries(() => got.push("reply"));
   for (let i = 0; i < 17; i++) channels.publish("other", "x".repeat(1 << 20));
@@ -109,6 +109,18 @@ Deno.test("costly patterns: a burst beside many ordinary patterns loses nothing"
   assert(channels.isBehind);
   await settled();
   assert(got.length === sent.length && got.every((payload, i) => payload === sent[i]));
+});
+
+Deno.test("costly patterns: a burst beside thousands of cheap patterns slows the writes, and loses nothing", async () => {
+  const channels = new Channels(new TestClock());
+  const got: number[] = [];
+  const audience = new Audience(MEMBER, ({ payload }) => got.push(payload.length), () => got.push(-1));
+  for (let i = 0; i < 20_000; i++) channels.set(audience, Topic.PATTERN, `events:*:user:${i}:*`, 1);
+  channels.set(audience, Topic.PATTERN, "events:*", 1);
+  for (let i = 0; i < 24; i++) channels.publish("events:shop:order:1234567:created", "x".repeat(1 << 20));
+  assert(channels.isCrowded);
+  await settled();
+  assertEquals([got, channels.isCrowded], [Array(24).fill(1 << 20), false]);
 });
 
 Deno.test("costly patterns: PUBLISH counts its subscribers in steps, and spends fuel", () => {

@@ -94,6 +94,8 @@ export interface RedisEvent {
     | { $case: "allEmpty"; allEmpty: boolean }
     | { $case: "progress"; progress: number }
     | undefined;
+  /** With `gap`: only messages for this pattern were dropped, because it is too costly to match. */
+  costlyPattern?: Uint8Array | undefined;
 }
 
 /** Units that run at one slot, and make at most one log record. */
@@ -797,7 +799,7 @@ export const RedisEvents = {
 };
 
 function createBaseRedisEvent(): RedisEvent {
-  return { id: 0, body: undefined };
+  return { id: 0, body: undefined, costlyPattern: undefined };
 }
 
 export const RedisEvent = {
@@ -854,6 +856,9 @@ export const RedisEvent = {
       case "progress":
         writer.uint32(112).uint32(message.body.progress);
         break;
+    }
+    if (message.costlyPattern !== undefined) {
+      writer.uint32(586).bytes(message.costlyPattern);
     }
     return writer;
   },
@@ -983,6 +988,13 @@ export const RedisEvent = {
           }
 
           message.body = { $case: "progress", progress: reader.uint32() };
+          continue;
+        case 73:
+          if (tag !== 586) {
+            break;
+          }
+
+          message.costlyPattern = reader.bytes();
           continue;
       }
       reader.skip(tag);
