@@ -24,6 +24,7 @@ import { hasPeers } from "../../core/host/server/machine.ts";
 import { instanceOf, storeOf } from "../../core/host/server/store.ts";
 import { withPasswordFiles } from "../../core/host/conf/user_passwords.ts";
 import { type Plan, wrongDirective } from "../../core/host/server/plan.ts";
+import { remarkLine, setLogFormat } from "../../core/platform/system.ts";
 
 /** The command's context, with the plan. */
 export type ServerContext = Context & Plan;
@@ -62,6 +63,7 @@ export async function planOf(context: Context): Promise<ServerContext> {
   } catch (error) {
     throw wrongDirective(read, "rename-command", messageOf(error));
   }
+  setLogFormat(conf["log-format"]);
   const parameters = new ParameterStore(given);
   parameters.assume({ ...defaults, dir: resolve(".") });
   const instance = instanceOf(conf, directives);
@@ -75,7 +77,7 @@ export async function planOf(context: Context): Promise<ServerContext> {
     users: withPasswordFiles(read.users, context.flags.text("user-passwords")),
     hasRedisDefaults,
     sentinelPort: context.flags.integer("sentinel-port") ?? (hasRedisDefaults ? 0 : undefined),
-    io: ignoringOutputErrors(io),
+    io: ignoringOutputErrors({ ...io, err: (line) => io.err(remarkLine(line)) }),
     config: {
       ...config,
       logLevel,

@@ -31,6 +31,11 @@ export interface Accounts {
    */
   login(name: string, password: string): Promise<Account | undefined>;
   /**
+   * Resolves with the account of a user whom a certificate has identified, or with undefined if there is no such user,
+   * or it is disabled. Rejects if it cannot find that out now.
+   */
+  assume?(name: string): Promise<Account | undefined>;
+  /**
    * Tells the accounts that the default user has this password, or is about to get it. The front end may need that
    * password for its own login at the cluster's servers.
    */

@@ -35,6 +35,7 @@ import { counter, type Metric } from "../platform/metrics.ts";
 import type { Address, Cancel, Listener, World } from "../platform/ports.ts";
 import type { ByteReceiver, ByteStream, Sockets } from "../platform/sockets.ts";
 import { TrackingBudget } from "../router/tracking/budget.ts";
+import { loginByCertificate } from "./acl/certificate_login.ts";
 
 /** A stopping front end waits this long for the commands in flight. */
 const DRAIN_MS = 1000;
@@ -101,6 +102,8 @@ export class FrontEnd implements Server {
   readonly trackingBudget: TrackingBudget;
   accounts: Accounts;
   loading: LoadingAccounts | undefined;
+  /** Resolves when the front end has the cluster's accounts. */
+  readonly #opened = Promise.withResolvers<void>();
   /**
    * Settles when the sessions that connected while the server was loading its data have logged in again at the cluster.
    * No command runs while it is defined.
@@ -221,6 +224,7 @@ export class FrontEnd implements Server {
 
   #joinCluster(): void {
     const { accounts } = this;
+    this.#opened.resolve();
     const admitAnonymous = () => accounts.anonymous && this.admitted(accounts.anonymous);
     admitAnonymous();
     accounts.onChange(admitAnonymous);
@@ -372,9 +376,13 @@ export class FrontEnd implements Server {
     const connection = new Connection(++this.#lastId, this, stream, shard);
     this.sessions.set(connection.session.id, connection.session);
     this.hangGuard.accepted(connection.session);
-    if (this.#adopting !== undefined) {
-      connection.hold(this.#adopting.then(() => connection.session.switchTo(this.accounts.anonymous)));
-    }
+    const { session } = connection;
+    const adopted = this.#adopting?.then(() => session.switchTo(this.accounts.anonymous));
+    const field = this.parameters.get("tls-auth-clients-user");
+    const names = field === "off" ? [] : stream.certifiedNames?.()?.[field] ?? [];
+    if (names.length > 0) {
+      connection.hold((adopted ?? this.#opened.promise).then(() => loginByCertificate(session, names)));
+    } else if (adopted !== undefined) connection.hold(adopted);
     return connection;
   }
 }

@@ -39,6 +39,8 @@ import type {
 import type { User } from "../../proto/gen/kv/v1/ring.ts";
 import type { Texts } from "./scripts/texts.ts";
 import type { Client } from "../client/api.ts";
+import type { UserCounters } from "./diagnosis/user_stats.ts";
+import { DEFAULT_USER } from "../platform/password.ts";
 
 /** What an owner has run for a command, for the statistics and MONITOR. */
 export interface Executed {
@@ -407,6 +409,11 @@ export class ClientSession implements CommandContext {
   /** The counters of the session's port. */
   get stats(): PortStats {
     return this.server.stats.at(this.shard);
+  }
+
+  /** The counters of the session's user. As in Redis, that is the default user until it logs in. */
+  get userStats(): UserCounters {
+    return this.server.stats.users.of(this.#account?.name ?? DEFAULT_USER);
   }
 
   get isAuthenticated(): boolean {

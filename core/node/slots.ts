@@ -40,6 +40,7 @@ import type { CopyState } from "../../proto/gen/kv/v1/admin.ts";
 import type { Proposal } from "../../proto/gen/kv/v1/cluster.ts";
 import type { FollowerStatus, LogEnd, SlotStatus } from "../../proto/gen/kv/v1/kv.ts";
 import { Eviction } from "./eviction/eviction.ts";
+import { keysMetric } from "./database_metrics.ts";
 
 const CUT_OFF = "it is cut off from most other nodes";
 
@@ -190,6 +191,7 @@ export class NodeSlots {
       ...this.senders.metrics.metrics(),
       ...this.redis.runningTimes.metrics(),
       ...this.search.metrics(),
+      keysMetric(engine, ownership.owners.keys()),
       histogram("kv_log_sync_duration_seconds", "Latency of an fsync of the log.", engine.syncTimes),
       counter("kv_log_written_bytes_total", "Bytes written to the log.", engine.loggedBytes),
       histogram(

@@ -8,6 +8,8 @@ export interface ByteStream {
   readonly remote: Address;
   /** Whether a listener has accepted the connection with TLS. */
   readonly isEncrypted?: boolean;
+  /** Returns the names in the client's certificate, or undefined unless it has shown a valid one. */
+  certifiedNames?(): CertifiedNames | undefined;
   /** Bytes that were written, and that the network has not taken yet. */
   readonly unsentBytes: number;
   /**
@@ -55,4 +57,10 @@ export interface Sockets {
   listen(address: Address, accept: (stream: ByteStream) => ByteReceiver): Promise<Listener>;
   /** Connects to the address. The stream takes writes at once, and `closed` reports a failure to connect. */
   connect(address: Address, receiver: ByteReceiver): ByteStream;
+}
+
+/** The common names in a certificate's subject, and the URIs among its alternative names. */
+export interface CertifiedNames {
+  readonly cn: readonly string[];
+  readonly uri: readonly string[];
 }

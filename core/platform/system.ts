@@ -157,15 +157,45 @@ export function overrideLogLevel(least: LogLevel): void {
   overridingLevel = least;
 }
 
-/** Writes lines of `least` level and above to standard error: `2026-01-31T12:00:00.000Z warn data: message a=1`. */
+export type LogFormat = "legacy" | "logfmt" | "json";
+
+let logFormat: LogFormat = "legacy";
+
+/** Sets the format of all logs of the process. */
+export function setLogFormat(format: LogFormat): void {
+  logFormat = format;
+}
+
+/** The names of the levels in the structured formats, which are Valkey's where it has one. */
+const STRUCTURED_LEVELS = { debug: "debug", info: "notice", warn: "warning", error: "error" } as const;
+
+function logLine(level: LogLevel, role: string, text: string): string {
+  const timestamp = new Date().toISOString();
+  const message = printable(text);
+  if (logFormat === "legacy") return `${timestamp} ${level} ${printable(role)}: ${message}`;
+  const entry = { pid: globalThis.process.pid, role, timestamp, level: STRUCTURED_LEVELS[level], message };
+  if (logFormat === "json") return JSON.stringify(entry);
+  const { message: _, ...plain } = entry;
+  const pairs = Object.entries(plain).map(([key, value]) => `${key}=${formatValue(value)}`);
+  return `${pairs.join(" ")} message=${JSON.stringify(message)}`;
+}
+
+/** Returns a server's remark for people as it is, or as an entry if the log that it shares has a structured format. */
+export function remarkLine(text: string): string {
+  if (logFormat === "legacy") return text;
+  return logLine(text.startsWith("warning:") ? "warn" : "info", "server", text);
+}
+
+/**
+ * Writes lines of `least` level and above to standard error, by default as
+ * `2026-01-31T12:00:00.000Z warn data: message a=1`.
+ */
 export function stderrLog(least: LogLevel, name: string): Log {
   return (level, message, fields = {}) => {
     if (ORDER.indexOf(level) < ORDER.indexOf(overridingLevel ?? least)) return;
     const pairs = Object.entries(fields).map(([key, value]) => ` ${key}=${formatValue(value)}`).join("");
     try {
-      writeLine(
-        printable(`${new Date().toISOString()} ${level} ${name}: ${withoutUserData(message + pairs)}`),
-      );
+      writeLine(logLine(level, name, withoutUserData(message + pairs)));
     } catch {
       // Standard error is closed, or the disk is full. That is no reason for a server to exit.
     }

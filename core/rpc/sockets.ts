@@ -1,12 +1,12 @@
 /** Byte streams over TCP, with TLS if there are certificates. */
 
 import { connect as connectTcp, createServer, type Socket } from "node:net";
-import { connect as connectTls } from "node:tls";
+import { connect as connectTls, type TLSSocket } from "node:tls";
 import { joinAddress, splitAddress, unmapped } from "../platform/address.ts";
 import { checkServerName, SERVER_NAME, type ServerCertificates } from "../tls/certificates.ts";
 import { verifiedServer } from "../tls/verification.ts";
 import type { Address, Clock, Listener } from "../platform/ports.ts";
-import type { ByteReceiver, ByteStream, Sockets } from "../platform/sockets.ts";
+import type { ByteReceiver, ByteStream, CertifiedNames, Sockets } from "../platform/sockets.ts";
 import { BacklogMarker } from "./backlog_marker.ts";
 import { DRAIN_TIMEOUT_MS, isSocketFile, listenAt } from "./connections.ts";
 import { Handshakes, type TlsPolicy } from "./handshakes.ts";
@@ -14,6 +14,7 @@ import { isAdmitted, keepAccepting } from "./listening.ts";
 import type { TransportOptions } from "./options.ts";
 import { PacedInput } from "./paced_input.ts";
 import { isEncrypted, PlainSockets } from "./plain_sockets.ts";
+import { keepAlive } from "./keepalive.ts";
 
 /** The idle time before TCP keepalive probes, which find peers whose machine has gone. */
 export const KEEPALIVE_MS = 60_000;
@@ -96,8 +97,7 @@ async function listen(
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     if (marker.takes(socket)) return void socket.destroy();
     if (!isAdmitted(socket, "redis", handshakes === undefined ? refusal : undefined)) return;
-    const idleMs = keepaliveMs?.() ?? KEEPALIVE_MS;
-    socket.setNoDelay().setKeepAlive(idleMs > 0, idleMs);
+    socket.setNoDelay().once("close", keepAlive(socket, keepaliveMs?.() ?? KEEPALIVE_MS, clock));
     if (handshakes === undefined) return enter(socket);
     const remote = addressOf(socket.remoteAddress, socket.remotePort);
     beforeHandshake.set(remote, marker.drainedMs);
@@ -123,7 +123,17 @@ async function listen(
   };
 }
 
+/** The names in the client's certificate, if the listener's CA has signed it. */
+function certifiedNamesOf(socket: Socket): CertifiedNames | undefined {
+  const { authorized } = socket as TLSSocket;
+  if (!authorized) return undefined;
+  const { subject, subjectaltname = "" } = (socket as TLSSocket).getPeerCertificate();
+  const uri = subjectaltname.split(", ").filter((name) => name.startsWith("URI:"));
+  return { cn: [subject?.CN ?? []].flat(), uri: uri.map((name) => name.slice("URI:".length)) };
+}
+
 class TcpStream implements ByteStream {
+  readonly certifiedNames = () => certifiedNamesOf(this.socket);
   isNewerThan = (_ms: number) => false;
   #isEnded = false;
   /** The number of bytes that had been written when the input ended. */

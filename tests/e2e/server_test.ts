@@ -82,7 +82,7 @@ serverTest(
     const lines = [
       "loadmodule redistimeseries.so",
       "replicaof 127.0.0.1",
-      "tls-auth-clients-user CN",
+      "tls-key-file-pass secret",
       "timeout soon",
       "prot 1",
       "hunter2",
@@ -93,7 +93,7 @@ serverTest(
     const problems = [
       "kv has built in",
       "replicaof",
-      "user",
+      "passphrase",
       "an integer",
       "did you mean port",
       "no such directive",

@@ -76,6 +76,16 @@ export class CheckedAccounts implements Accounts {
     }
   }
 
+  /** Only the front end of a server can act as a user without its password. */
+  async assume(name: string): Promise<Account | undefined> {
+    // No token's hash has a space.
+    const key = `certificate ${name}`;
+    const { serverTransportOf } = this.options;
+    const account = serverTransportOf &&
+      await this.#shared(key, () => this.#open(key, serverTransportOf(name)));
+    return account?.name === name && account.rights.acl.isOn ? account : undefined;
+  }
+
   async users(asker: Account): Promise<readonly User[]> {
     const login = this.#logins.values().find(({ account }) => account === asker);
     const ring = login && await this.#ask(login.account.transport, routing.getRing, RING_REQUEST);
@@ -112,27 +122,35 @@ export class CheckedAccounts implements Accounts {
     for (const { account } of logins) account.close();
   }
 
-  async #accountOf(token: string): Promise<OpenAccount | undefined> {
+  #accountOf(token: string): Promise<OpenAccount | undefined> {
     const hash = hashOfToken(token);
+    return this.#shared(hash, () => this.#open(hash, this.options.transportOf(token), token));
+  }
+
+  /** The account of a login that is in use or being checked, or else the result of `open`. */
+  async #shared(
+    hash: string,
+    open: () => Promise<OpenAccount | undefined>,
+  ): Promise<OpenAccount | undefined> {
     const known = this.#logins.get(hash)?.account ?? this.#checks.get(hash);
     if (known !== undefined) return known;
     if (this.#checks.size >= CHECKS_MAX) {
       throw new CommandError(`TRYAGAIN too many new passwords are being checked (limit: ${CHECKS_MAX})`);
     }
-    const check = this.#open(hash, token).finally(() => this.#checks.delete(hash));
+    const check = open().finally(() => this.#checks.delete(hash));
     this.#checks.set(hash, check);
     return await check;
   }
 
-  async #open(hash: string, token: string): Promise<OpenAccount | undefined> {
-    const transport = this.options.transportOf(token);
+  async #open(hash: string, transport: Transport, token?: string): Promise<OpenAccount | undefined> {
     let account: OpenAccount | undefined;
     try {
       const { user, ringVersion = 0 } = await this.#identify(transport) ?? {};
       if (user === undefined || this.#isClosed) return undefined;
       // A `nopass` user has one account for all passwords, or each word that a client makes up would take another.
       const blank = loginToken(user.name, "");
-      if (token !== blank && user.name !== DEFAULT_USER && new Acl(user).takesAnyPassword) {
+      const isMadeUp = token !== undefined && token !== blank;
+      if (isMadeUp && user.name !== DEFAULT_USER && new Acl(user).takesAnyPassword) {
         return await this.#accountOf(blank);
       }
       const masters = [...new Set([...this.options.masters, ...this.#servers])];

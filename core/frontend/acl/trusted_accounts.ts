@@ -76,6 +76,13 @@ export class TrustedAccounts implements Accounts, RingListener {
     return this.#accountOf(name);
   }
 
+  async assume(name: string): Promise<Account | undefined> {
+    await this.ring();
+    if (!this.#users.has(name)) await this.refresh();
+    const user = this.#users.get(name);
+    return user !== undefined && new Acl(user).isOn ? this.#accountOf(name) : undefined;
+  }
+
   expect(password: string): void {
     const ring = this.#source.current;
     if (ring === undefined) return;

@@ -28,6 +28,7 @@ import { bytesFromBinary, joined, lengthOf, readBinary } from "../../platform/by
 import { distinct } from "../../platform/text_map.ts";
 import type { Completion, KeyPosition } from "../../../proto/gen/kv/v1/redis.ts";
 import { TURN_COMMANDS } from "../../keyspace/redis/unit.ts";
+import { logRefusedGrant } from "../acl/log.ts";
 
 /** The memory that a watched key is charged in addition to its name. */
 const WATCH_OVERHEAD_BYTES = 32;
@@ -121,7 +122,11 @@ function* exec(session: ClientSession): Eager<Reply | Encoded> {
       ? yield* awaited(runHere(session, row.command, args))
       : early ?? call!.conclude?.(fromOwner!) ?? fromOwner!;
     const counts = session.stats.called(row.command, args);
-    if (countError(session, row.command.name, reply)) counts.failed++;
+    session.userStats.commands++;
+    if (countError(session, row.command.name, reply)) {
+      counts.failed++;
+      logRefusedGrant(session, row.command, args, reply);
+    }
     if (parts.push(reply) % TURN_COMMANDS === 0) yield nextTurn(session);
   }
   if (draft !== undefined) yield* awaited(commitTexts(session, draft));

@@ -140,11 +140,7 @@ export const PARAMETERS = {
     isUnlisted: true,
     advice: "remove the passphrase with openssl pkey",
   },
-  "tls-auth-clients-user": {
-    value: anything("off"),
-    scope: "refused",
-    advice: "a Redis client logs in with a password, not with its certificate",
-  },
+  "tls-auth-clients-user": { value: choice("off", ["off", "cn", "uri"]), scope: "process" },
 
   // Users.
   "requirepass": { value: text(), scope: "cluster" },
@@ -279,7 +275,7 @@ export const PARAMETERS = {
   },
   "io-threads": { value: anything("1"), scope: "fixed", fact: "1" },
   "syslog-enabled": { value: anything("no"), scope: "ignored" },
-  "log-format": { value: anything("legacy"), scope: "ignored" },
+  "log-format": { value: choice("legacy", ["legacy", "logfmt", "json"]), scope: "process" },
   "log-timestamp-format": { value: anything("legacy"), scope: "ignored" },
   "hide-user-data-from-log": { value: yesOrNo("no"), scope: "start" },
   "oom-score-adj": { value: anything("no"), scope: "ignored" },

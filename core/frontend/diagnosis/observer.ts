@@ -7,7 +7,7 @@ import { ScriptLog } from "./script_log.ts";
 import { Settings } from "./settings.ts";
 import { SlowLog } from "./slow_log.ts";
 import { Spikes } from "./spikes.ts";
-import { logDenial } from "../acl/log.ts";
+import { logDenial, logRefusedGrant } from "../acl/log.ts";
 import { actorOf } from "./audit.ts";
 import { ParameterStore } from "../config/store.ts";
 import { NO_BYTES } from "../output.ts";
@@ -82,7 +82,11 @@ export class Observer {
     const { settings } = this;
     const counts = stats.called(command, call.args, times);
     const completion = executed?.completion;
-    if (countError(session, command.name, reply)) counts.failed++;
+    session.userStats.commands += times;
+    if (countError(session, command.name, reply)) {
+      counts.failed++;
+      logRefusedGrant(session, command, call.args, reply);
+    }
     if (completion !== undefined) {
       session.server.outageWatch.hasServed = true;
       stats.hits += completion.hits ?? 0;

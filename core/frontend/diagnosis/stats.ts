@@ -2,6 +2,7 @@
 
 import { type CommandStats, PortStats, SummedStats } from "./port_stats.ts";
 import { counter, gauge, Histogram, histogram, type Metric } from "../../platform/metrics.ts";
+import { UserStats } from "./user_stats.ts";
 import type { RunningTime } from "../../../proto/gen/kv/v1/databases.ts";
 
 /** A counter that the owners keep, and a front end only reports. */
@@ -13,6 +14,7 @@ export class Stats {
   readonly latency = new Histogram();
   /** Connections that were reset by their clients, and whose waiting commands were dropped under overload. */
   shed = 0;
+  readonly users = new UserStats();
   readonly #ofRedisPort = new PortStats();
   /** The counters of the shard ports, by shard. A port gets them at its first use. */
   readonly #ofShardPorts: (PortStats | undefined)[] = [];
@@ -60,6 +62,7 @@ export class Stats {
         help: "The time that Redis commands have taken, if they cannot block.",
         values: sums(({ totalMs }) => totalMs / 1000),
       },
+      ...this.users.metrics(),
       counter("kv_redis_keyspace_hits_total", "Keys that reads have found.", total.count("hits")),
       counter("kv_redis_keyspace_misses_total", "Keys that reads have not found.", total.count("misses")),
       counter(

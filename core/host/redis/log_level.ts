@@ -2,7 +2,7 @@
 
 import type { ParameterStore } from "../../frontend/config/store.ts";
 import type { LogLevel } from "../../platform/ports.ts";
-import { overrideLogLevel } from "../../platform/system.ts";
+import { overrideLogLevel, setLogFormat } from "../../platform/system.ts";
 
 export const LOG_LEVELS = {
   debug: "debug",
@@ -16,11 +16,12 @@ const REDIS_NAMES = { debug: "debug", info: "notice", warn: "warning", error: "n
 
 /**
  * Ties Redis' `loglevel` to the process's logs. CONFIG GET shows the level that the process began with, and CONFIG SET
- * changes it for all its logs.
+ * changes it for all its logs, as it does `log-format`.
  */
 export function followLogLevel(parameters: ParameterStore, initial: LogLevel): void {
   parameters.assume({ loglevel: REDIS_NAMES[initial] });
-  parameters.onChange(({ loglevel }) => {
+  parameters.onChange(({ loglevel, "log-format": format }) => {
+    if (format !== undefined) setLogFormat(format);
     if (loglevel !== undefined) overrideLogLevel(LOG_LEVELS[loglevel]);
   });
 }
