@@ -5,11 +5,11 @@ import { createInterface, type Interface } from "node:readline";
 import { ExitCode } from "../framework/command.ts";
 import { bytesOf, type Io, oneWord } from "../framework/io.ts";
 import { listKeys } from "../keyspace/stored.ts";
+import { History, historyPath, isKept, LINES_MAX } from "./history.ts";
 import type { Shell } from "./lines.ts";
 import { settingFlags } from "../../core/platform/config.ts";
-import { messageOf, quietly } from "../../core/platform/errors.ts";
+import { messageOf } from "../../core/platform/errors.ts";
 import { environment } from "../../core/platform/system.ts";
-import { fileLines } from "../../core/platform/text_input.ts";
 
 export const OPENING = `This is a distributed key value system.
 Supported operations include get, put, del, dump(only for debugging).
@@ -46,8 +46,7 @@ export async function runTerminal(shell: Shell, io: Io): Promise<number> {
   for await (const typed of readline) {
     const line = search.meant(typed);
     if (line !== typed) io.out(`${promptOf(shell)}${line}\n`);
-    if (line.trim() !== "") lines.push(line);
-    history.append(line);
+    if (history.append(line)) lines.push(line);
     try {
       if (await shell.run(line, { ...io, interrupted, stdin }) === "exit") break;
     } catch (error) {
@@ -85,6 +84,7 @@ function openReadline(shell: Shell, lines: readonly string[], onInterrupt: () =>
     },
   });
   readline.on("SIGINT", onInterrupt);
+  readline.on("history", (recalled: string[]) => isKept(recalled[0] ?? "") || recalled.shift());
   return readline;
 }
 
@@ -176,52 +176,5 @@ class Search {
     this.#found = found[Math.min(this.#skipped, found.length - 1)];
     this.readline.setPrompt(`(${this.#found ?? "no such line"}) search: `);
     this.readline.prompt(true);
-  }
-}
-
-const LINES_MAX = 1000;
-
-/**
- * Returns the path of the shell's history: `$XDG_STATE_HOME/kv/history`, else `~/.local/state/kv/history`. Undefined
- * without a home directory.
- */
-export function historyPath(env: (name: string) => string | undefined): string | undefined {
-  const state = env("XDG_STATE_HOME");
-  if (state) return `${state}/kv/history`;
-  const home = env("HOME");
-  return home ? `${home}/.local/state/kv/history` : undefined;
-}
-
-/** The lines typed in earlier runs of the shell. The shell also works if the file cannot be read or written. */
-export class History {
-  /** Creates a history that is stored at `path`. Without a path nothing is kept. */
-  constructor(private readonly path: string | undefined) {}
-
-  /** Returns the latest {@link LINES_MAX} lines, oldest first. It truncates the file when that has twice as many. */
-  load(): string[] {
-    return this.#quietly((path) => {
-      const texts = Array.from(fileLines(path), (line) => quietly(() => line.text()) ?? "");
-      const all = texts.filter((line) => line !== "");
-      const kept = all.slice(-LINES_MAX);
-      if (all.length > 2 * LINES_MAX) Deno.writeTextFileSync(path, kept.join("\n") + "\n");
-      return kept;
-    }) ?? [];
-  }
-
-  /**
-   * Appends a line to the file at once, so that killed and concurrent shells keep their lines. Only the user may read
-   * the file.
-   */
-  append(line: string): void {
-    if (line.trim() === "") return;
-    this.#quietly((path) => {
-      Deno.mkdirSync(path.slice(0, path.lastIndexOf("/")), { recursive: true });
-      Deno.writeTextFileSync(path, line + "\n", { append: true, mode: 0o600 });
-    });
-  }
-
-  #quietly<T>(use: (path: string) => T): T | undefined {
-    const { path } = this;
-    return path === undefined ? undefined : quietly(() => use(path));
   }
 }
