@@ -9,7 +9,7 @@ import { realWorld } from "../../core/host/world.ts";
 import { serverAddress } from "./address.ts";
 import { announcePage } from "./announce.ts";
 import { loginOf, openMonitor } from "./monitor.ts";
-import { stopRequest } from "./stop.ts";
+import { lossAtStop, stopRequest } from "./stop.ts";
 
 type ProcessOptions = Awaited<ReturnType<typeof serverOptions>>;
 
@@ -83,7 +83,7 @@ export async function serve(
   // The race rejects if the start fails, but not if it fails because a signal came first.
   const ended = await Promise.race([signal, running]);
   running.catch(() => {});
-  const error = typeof ended === "string" ? undefined : ended;
+  const error = typeof ended === "string" ? lossAtStop() : ended;
   for (const cancel of tasks) cancel();
   await server.stop();
   await sharedSecret?.stop();

@@ -2,6 +2,9 @@
 
 import type { Context } from "../framework/command.ts";
 import { type Io, stopSignal } from "../framework/io.ts";
+import { troublesOf } from "../../core/platform/troubles.ts";
+import { systemClock } from "../../core/platform/system.ts";
+import { KvError } from "../../core/platform/errors.ts";
 
 /** Resolves at a signal. With --end-with-stdin the end of standard input counts as one. */
 export function stopRequest(context: Context): Promise<string> {
@@ -35,4 +38,10 @@ async function endOfInput(io: Io): Promise<"end of input"> {
   }
   io.err(INPUT_ENDED);
   return "end of input";
+}
+
+/** The error with which a process must exit if it stops now, because a node of it has lost its files. */
+export function lossAtStop(): KvError | undefined {
+  const lost = troublesOf(systemClock).find(({ name }) => name === "files-gone");
+  return lost && new KvError("damaged", `${lost.cause}, so a restart will not find this server's keys`);
 }

@@ -32,7 +32,7 @@ import { RedisPort } from "../../core/host/redis/port.ts";
 import { temporarySnapshot } from "../../core/host/redis/snapshots.ts";
 import { announcePage } from "../process/announce.ts";
 import { openMonitor } from "../process/monitor.ts";
-import { redisStopRequest } from "../process/stop.ts";
+import { lossAtStop, redisStopRequest } from "../process/stop.ts";
 import { mayBePlain } from "../../core/host/transition.ts";
 import { realWorld, type ServerWorld } from "../../core/host/world.ts";
 import { howToReach } from "../up/cluster.ts";
@@ -117,6 +117,8 @@ export async function runServer(context: Context): Promise<number> {
     supervisor.drained();
     await idle(plan, error, ended);
   }
+  const loss = lossAtStop();
+  if (loss !== undefined) throw loss;
   return ExitCode.done;
 }
 

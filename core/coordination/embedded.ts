@@ -115,13 +115,14 @@ export class EmbeddedCoordinator implements Coordinator {
   }
 
   /**
-   * Handles a failed save, and throws. A full disk leaves the old file as it was. After any other failure the state on
-   * disk is unknown, so the coordinator stops.
+   * Handles a failed save, and throws. A full disk leaves the old file as it was. If the directory is gone, the process must
+   * live on, so that a backup can save the keys. After any other failure the state on disk is unknown, so the coordinator
+   * stops.
    */
   #saveFailed(error: unknown, path: string): never {
     const why = `the state of the cluster cannot be saved: ${messageOf(error)}`;
     this.options.log("error", why);
-    if (!(error instanceof DiskError && error.fault === "full")) {
+    if (!(error instanceof DiskError && (error.fault === "full" || error.fault === "not-found"))) {
       this.#fail(why, "expired");
       const wayOut = "Nothing is lost. Check the disk, then start the cluster again";
       this.options.failed?.(new KvError("unavailable", `${why}. ${wayOut}`));

@@ -20,6 +20,7 @@ import { PatientTimeout } from "./zookeeper_patience.ts";
 import type { Certificates } from "../tls/certificates.ts";
 import { messageOf } from "../platform/errors.ts";
 import type { Cancel, Random, World } from "../platform/ports.ts";
+import { Trouble } from "../platform/troubles.ts";
 
 /** The backoff between two rounds over the servers while none responds. Half of it is jitter. */
 const BACKOFF_MS = 200;
@@ -54,7 +55,6 @@ const FIRST_CONNECTION_MS = 5000;
 
 const START_ZOOKEEPER = "Start it (in a checkout of kv: scripts/zk start), or name its servers with --zk";
 
-const REFUSAL_LOG_PERIOD_MS = 60_000;
 /** A session logs why it cannot reconnect after this many rounds over the servers: longer than an election takes. */
 const QUIET_ROUNDS = ELECTION.rounds + 45;
 
@@ -72,12 +72,8 @@ interface SessionOptions extends ZooKeeperOptions {
 export function zookeeperCoordinator(options: ZooKeeperOptions): Coordinator {
   const { certificates, clock, log } = options;
   certificates?.pinSubject();
-  let loggedMs = -Infinity;
-  const onRefusal = (reason: string) => {
-    if (clock.monotonicMs() - loggedMs < REFUSAL_LOG_PERIOD_MS) return;
-    loggedMs = clock.monotonicMs();
-    log("error", "ZooKeeper refuses this server; retrying", { reason });
-  };
+  const refusal = new Trouble({ clock, log }, "zookeeper-refusal");
+  const onRefusal = (reason: string) => refusal.report(reason);
   const timeout = () => new PatientTimeout(options.callTimeoutMs);
   const timeouts = { commit: timeout(), open: timeout(), resume: timeout() };
   return { open: () => ZooKeeperSession.open({ ...options, onRefusal, timeouts }) };

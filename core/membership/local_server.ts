@@ -253,7 +253,10 @@ export class LocalServer {
     const setup = this.#setup;
     const session = await this.zooKeeper.coordinator.open();
     try {
-      await this.zooKeeper.makeDurable();
+      await this.zooKeeper.makeDurable().catch((error) => {
+        if (setup === this.#setup) this.#trouble.report(error);
+        throw error;
+      });
       if (setup !== this.#setup) return;
       this.#session = session;
       session.onState((state) => {

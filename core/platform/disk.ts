@@ -6,6 +6,7 @@ import { throttleAfter } from "./own_time.ts";
 import { PageCache } from "./page_cache.ts";
 import { type Cancel, type Disk, DiskError, type DiskFault, type DiskFile } from "./ports.ts";
 import { stderrLog, systemClock } from "./system.ts";
+import { Trouble } from "./troubles.ts";
 
 const pageCache = new PageCache(systemClock);
 
@@ -101,10 +102,7 @@ function unlessUnsupported(path: string, error: unknown): void {
   if (!UNSUPPORTED_CODES.includes((error as { code?: string }).code ?? "")) throw error;
   if (hasWarnedOfDirectorySync) return;
   hasWarnedOfDirectorySync = true;
-  const text =
-    "this file system cannot fsync a directory, so a power loss may undo the creation or renaming of a " +
-    "file, and lose the writes in it. Prefer a local file system or a volume";
-  stderrLog("warn", "disk")("warn", text, { path });
+  new Trouble({ clock: systemClock, log: stderrLog("warn", "disk") }, "directory-sync").report(path);
 }
 
 /** Opens a temporary file without a name, which not even `kill -9` leaves behind. The default directory is TMPDIR. */

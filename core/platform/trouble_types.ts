@@ -105,6 +105,16 @@ export const TROUBLE_TYPES = {
     quietMs: RETRIES_MS,
     lapseMs: WAIT_MS,
   },
+  "directory-sync": {
+    kind: "disks",
+    weight: "note",
+    level: "warn",
+    what:
+      "this file system cannot fsync a directory, so a power loss may undo the creation or renaming of a " +
+      "file, and lose the writes in it",
+    todo: "prefer a local file system or a volume",
+    graceMs: 0,
+  },
   "quarantine": {
     kind: "replicas",
     weight: "degraded",
@@ -194,6 +204,16 @@ export const TROUBLE_TYPES = {
     graceMs: RETRIES_MS,
     quietMs: RETRIES_MS,
   },
+  "zookeeper-refusal": {
+    kind: "coordinator",
+    weight: "degraded",
+    level: "error",
+    what: "ZooKeeper refuses this server; retrying",
+    todo: "correct what this names, in the settings of ZooKeeper or of this server",
+    graceMs: WAIT_MS,
+    lapseMs: RETRIES_MS,
+    logPeriodMs: 6 * RETRIES_MS,
+  },
   "secret": {
     kind: "coordinator",
     weight: "symptom",
@@ -264,6 +284,15 @@ export const TROUBLE_TYPES = {
     what: "the maxmemory directives were not applied",
     todo: "restart this server, or use CONFIG SET",
     graceMs: 0,
+  },
+  "password": {
+    kind: "servers",
+    weight: "symptom",
+    level: "warn",
+    what: "the cluster has not been told the password of this machine",
+    todo: "check that this machine reaches the active master. kv keeps trying",
+    graceMs: 3 * RETRIES_MS,
+    quietMs: RETRIES_MS,
   },
   "next-password": {
     kind: "servers",

@@ -63,7 +63,11 @@ export class MaxmemoryDirectives {
         "info",
         "the maxmemory directives take effect when this machine becomes the primary; CONFIG SET acts at once",
       );
-      this.#applyAsPrimary(change, ring.maxmemory).catch((error) => failure.report(error));
+      this.#applyAsPrimary(change, ring.maxmemory).catch(async (error) => {
+        failure.report(error);
+        while (!this.#isStopped && this.#isStill(ring.maxmemory)) await this.parts.clock.sleep(POLL_MS);
+        failure.clear();
+      });
     }
     return () => {
       this.#isStopped = true;
@@ -119,9 +123,14 @@ export class MaxmemoryDirectives {
    */
   async #applyAsPrimary(change: SetMaxmemoryRequest, atStart: Maxmemory | undefined): Promise<void> {
     for (; !this.#isStopped; await this.parts.clock.sleep(POLL_MS)) {
-      if (JSON.stringify(this.#ring.maxmemory) !== JSON.stringify(atStart)) return await this.#record();
+      if (!this.#isStill(atStart)) return await this.#record();
       if (this.#isPrimary) return await this.#apply(change);
     }
+  }
+
+  /** Whether the cluster's setting is still this one. */
+  #isStill(before: Maxmemory | undefined): boolean {
+    return JSON.stringify(this.#ring.maxmemory) === JSON.stringify(before);
   }
 
   async #apply(change: SetMaxmemoryRequest): Promise<void> {

@@ -4,9 +4,9 @@ import { type ServerParts, withClient } from "./parts.ts";
 import { unrememberedRevocation } from "../acl/login_change.ts";
 import { withConfigured } from "../acl/passwords.ts";
 import { editing } from "../acl/users.ts";
-import { messageOf } from "../platform/errors.ts";
 import type { Cancel } from "../platform/ports.ts";
 import type { Ring } from "../ring/ring.ts";
+import { Trouble } from "../platform/troubles.ts";
 import type { ConfiguredPassword } from "../../proto/gen/kv/v1/admin.ts";
 
 const POLL_MS = 1000;
@@ -29,13 +29,16 @@ export class PasswordAnnouncer {
   /** The last ring that needed no announcement. */
   #settled: Ring | undefined;
   #isSending = false;
+  readonly #trouble: Trouble;
 
   /** Creates the announcer. `announced` is called when the cluster has taken a changed setting. */
   constructor(
     private readonly parts: AnnouncerParts,
     private configured: ConfiguredPassword,
     private readonly announced: () => Promise<void>,
-  ) {}
+  ) {
+    this.#trouble = new Trouble(parts, "password");
+  }
 
   start(): Cancel {
     this.#warnIfRevoked();
@@ -53,13 +56,12 @@ export class PasswordAnnouncer {
       unrememberedRevocation(ring, this.configured) !== undefined;
     if (hasNothingToSay || !hasNews) {
       this.#settled = ring;
+      this.#trouble.resolve();
       return;
     }
     this.#isSending = true;
     this.#send()
-      .catch((error) =>
-        this.parts.log("debug", "the password was not announced", { error: messageOf(error) })
-      )
+      .catch((error) => this.#trouble.report(error))
       .finally(() => this.#isSending = false);
   }
 
