@@ -31,7 +31,7 @@ interface EmbeddedOptions {
  * Ephemeral nodes end with their session, or with the process.
  */
 export class EmbeddedCoordinator implements Coordinator {
-  readonly #unlock: Cancel;
+  #unlock: Cancel;
   readonly #file: TreeFile;
   readonly #run: number;
   readonly #tree: Tree;
@@ -84,6 +84,7 @@ export class EmbeddedCoordinator implements Coordinator {
   }
 
   read(path: string): NodeData | undefined {
+    this.#restoreFile(path);
     return this.#tree.read(path);
   }
 
@@ -108,6 +109,28 @@ export class EmbeddedCoordinator implements Coordinator {
   endSession(session: string): void {
     this.#sessions.delete(session);
     this.#notify(this.#tree.endSession(session));
+  }
+
+  /**
+   * Saves the tree again if its file was deleted, since the next start would find no ring. The servers read every few
+   * seconds, so this needs no timer. If the directory above is gone too, so are the keys, and the nodes report that.
+   */
+  #restoreFile(path: string): void {
+    const { disk, log, directory } = this.options;
+    const parent = directory.slice(0, directory.lastIndexOf("/"));
+    try {
+      if (this.#file.exists() || !disk.exists(parent)) return;
+      if (!disk.exists(directory)) {
+        disk.makeDirectory(directory);
+        disk.syncDirectoryNow(parent);
+        this.#unlock();
+        this.#unlock = disk.lock(directory, () => {});
+      }
+      this.#save();
+      log("warn", "the file with the state of the cluster was deleted, and is written again", { directory });
+    } catch (error) {
+      this.#saveFailed(error, path);
+    }
   }
 
   #save(): void {
@@ -205,6 +228,10 @@ const FORMAT = "kv-coordinator 1";
 /** The file of a {@link SavedTree}: a line `kv-coordinator 1 CRC32 BYTES`, then that many bytes of JSON. */
 class TreeFile {
   constructor(private readonly disk: Disk, private readonly directory: string) {}
+
+  exists(): boolean {
+    return this.disk.exists(`${this.directory}/${FILE}`);
+  }
 
   /**
    * Reads the saved tree, or returns undefined if nothing was ever saved.

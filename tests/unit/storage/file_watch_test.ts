@@ -10,6 +10,7 @@ import { textOf } from "../fixtures/bytes.ts";
 import { settled, TestClock } from "../fixtures/clock.ts";
 import { seeded } from "../fixtures/random.ts";
 import { commitAll, type LogLine, openOn, put, written } from "./world.ts";
+import { EmbeddedCoordinator, readSavedNode } from "../../../core/coordination/embedded.ts";
 
 /** A storage with the key `a` in a data file, and the key `b` only in its log. */
 async function start(limits: Partial<EngineLimits> = {}) {
@@ -93,4 +94,19 @@ Deno.test("file watch: a real file knows that it was moved or replaced", () => {
     file.close();
     Deno.removeSync(directory, { recursive: true });
   }
+});
+
+Deno.test("file watch: the embedded coordinator restores its directory, and outlives the loss of the one above", async () => {
+  const parent = Deno.makeTempDirSync();
+  const directory = `${parent}/coordinator`;
+  const coordinator = new EmbeddedCoordinator({ disk: systemDisk, log: () => {}, directory });
+  const session = await coordinator.open();
+  await session.create("/ring", "1", "persistent");
+  Deno.removeSync(directory, { recursive: true });
+  await session.get("/ring");
+  assertEquals(readSavedNode(systemDisk, directory, "/ring")?.data, "1");
+  Deno.removeSync(parent, { recursive: true });
+  await assertRejects(() => session.create("/other", "", "persistent"), Error, "cannot be saved");
+  assertEquals([(await session.get("/ring"))?.data, systemDisk.exists(parent)], ["1", false]);
+  await coordinator.close();
 });
