@@ -28,14 +28,18 @@ interface Sample {
   readonly followersUs: number;
 }
 
-type Measure = (shape: Shape, seconds: number) => Promise<Sample>;
+interface Cluster {
+  measure(shape: Shape, seconds: number): Promise<Sample>;
+  /** Whether the clients' machine still owns the slot, and has both followers in sync. */
+  isUnchanged(): Promise<boolean>;
+}
 
 await using parts = new AsyncDisposableStack();
 const { path } = parts.use(await TempDirectory.make());
 const program = new LoadProgram(path);
 
 /** Starts and fills three machines at the loopback addresses from `firstHost` on. */
-async function startCluster(reads: string, firstHost: number): Promise<Measure> {
+async function startCluster(reads: string, firstHost: number): Promise<Cluster> {
   const places = [0, 1, 2].map((i) => ({ name: `${reads}${i}`, address: ownHost(firstHost + i), enter: [] }));
   // A busy host must not take a follower out of the in-sync set, which would spare its confirmations.
   const flags = ["--reads", reads, "--stragglers", "stay"];
@@ -45,12 +49,17 @@ async function startCluster(reads: string, firstHost: number): Promise<Measure> 
   const processes = [owner, ...peers.machines.filter((each) => each !== owner)].map(({ process }) => process);
   await resultOf(program.start(targets, FILLING, 0));
   await peers.whole();
-  return async (shape, seconds) => {
+  const measure: Cluster["measure"] = async (shape, seconds) => {
     const before = usedUs(processes);
     const { perSecond } = await resultOf(program.start(targets, shape, Math.round(1000 * seconds)));
     const [ownerUs, ...others] = usedUs(processes).map((us, i) => (us - before[i]!) / (perSecond * seconds));
     return { perSecond, ownerUs: ownerUs!, followersUs: others[0]! + others[1]! };
   };
+  const isUnchanged = async () => {
+    const status = await peers.status();
+    return peers.isWhole(status) && peers.owners(status)[0] === owner;
+  };
+  return { measure, isUnchanged };
 }
 
 function median(values: readonly number[]): number {
@@ -58,12 +67,12 @@ function median(values: readonly number[]): number {
 }
 
 /** Measures both clusters in turns, and returns the cells of a row. */
-async function compare(shape: Shape, clusters: readonly Measure[]): Promise<string[]> {
+async function compare(shape: Shape, clusters: readonly Cluster[]): Promise<string[]> {
   const samples: Sample[][] = [[], []];
-  for (const measure of clusters) await measure(shape, args.warm);
+  for (const cluster of clusters) await cluster.measure(shape, args.warm);
   for (let pair = 0; pair < args.pairs; pair++) {
     for (const i of pair % 2 === 0 ? [0, 1] : [1, 0]) {
-      samples[i]!.push(await clusters[i]!(shape, args.seconds));
+      samples[i]!.push(await clusters[i]!.measure(shape, args.seconds));
     }
   }
   const medianOf = (i: number, field: keyof Sample) =>
@@ -75,9 +84,17 @@ async function compare(shape: Shape, clusters: readonly Measure[]): Promise<stri
   return [medianOf(0, "perSecond"), medianOf(1, "perSecond"), share, cpuOf(0), cpuOf(1)];
 }
 
-const clusters = [await startCluster("leased", 1), await startCluster("confirmed", 4)];
+const clusters = await Promise.all([startCluster("leased", 1), startCluster("confirmed", 4)]);
 const rows: string[][] = [];
-for (const [title, shape] of Object.entries(SHAPES)) rows.push([title, ...await compare(shape, clusters)]);
+for (const [title, shape] of Object.entries(SHAPES)) {
+  rows.push([title, ...await compare(shape, clusters)]);
+  console.error(rows.at(-1)!.join("; "));
+}
 const header = ["GET", "leased, per second", "confirmed", "share", "CPU µs, leased", "CPU µs, confirmed"];
 console.log(markdownTable(header, rows));
 console.log(`CPU time for one GET: the owner's + both followers'; ${hardware()}`);
+for (const cluster of clusters) {
+  if (!await cluster.isUnchanged()) {
+    throw new Error("a cluster has changed its roles; repeat this on an idle machine");
+  }
+}
