@@ -47,6 +47,11 @@ const DRAIN_WRITES_MS = 7000;
 const DRAIN_POLL_MS = 10;
 /** A refused connection holds its file descriptor no longer than this. */
 const REFUSED_MS = 200;
+/**
+ * From which share of its limit a port closes connections without a login for new ones, and how long they have for that
+ * login. The Sentinel port begins early, since its file descriptors are those of the Redis port.
+ */
+const STRANGERS = { redis: { share: 1, graceMs: 1000 }, sentinel: { share: 1 / 4, graceMs: 0 } };
 const IDLE_PERIOD_MS = 250;
 
 /** What a front end needs. */
@@ -361,9 +366,20 @@ export class FrontEnd implements Server {
     }
   }
 
+  /** Closes the oldest connection that has neither logged in nor subscribed, if a new one needs its room. */
+  #makeRoom(): void {
+    const { share, graceMs } = STRANGERS[this.sentinel.identity === "sentinel" ? "sentinel" : "redis"];
+    // During a load, a login may be waiting for the cluster's users.
+    if (this.sessions.size < share * this.limits.connections || this.loading !== undefined) return;
+    const oldest = this.sessions.values().find((each) => !each.isAuthenticated && !each.isSubscribed);
+    if (oldest === undefined || this.world.clock.monotonicMs() - oldest.openedMs < graceMs) return;
+    oldest.link.evict("no AUTH yet, and a newer connection needs the room");
+  }
+
   /** Takes a new connection, or refuses it at the limit or during a stop. `shard` is given at a shard port. */
   accept(stream: ByteStream, shard?: number): ByteReceiver {
     const { connections } = this.limits;
+    if (this.#stopping === undefined) this.#makeRoom();
     if (this.sessions.size >= connections || this.#stopping !== undefined) {
       if (this.#stopping === undefined) {
         this.stats.at(shard).refused++;

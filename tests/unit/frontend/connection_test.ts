@@ -193,6 +193,19 @@ Deno.test("a connection that does not authenticate is closed only when connectio
   assert(!ann.isClosed);
 });
 
+Deno.test("at the limit, the oldest connection without a login makes room for a new one", async () => {
+  const world = await FrontWorld.start({ connections: 3 }, true);
+  const ann = world.connect();
+  const older = world.connect();
+  const newer = world.connect();
+  await ann.ask("auth ann");
+  assertMatch(await world.connect().ask(), /^-ERR max number of clients/);
+  world.clock.advance(1000);
+  assertEquals(await world.connect().ask("auth ann"), "+OK");
+  assertMatch(await older.ask(), /^-ERR no AUTH yet/);
+  assertEquals([ann.isClosed, older.isClosed, newer.isClosed], [false, true, false]);
+});
+
 Deno.test("an HTTP request ends the connection before its body runs", async () => {
   const world = await FrontWorld.start();
   for (const head of ["POST / HTTP/1.1", "GET /x HTTP/1.0", "PROPFIND / HTTP/1.1\r\nhost: a"]) {
