@@ -6,7 +6,7 @@ import { layoutSetting } from "../../core/platform/limits.ts";
 import { type Context, type FlagValues, refuseTyped } from "../framework/command.ts";
 import type { Io } from "../framework/io.ts";
 import { ensureCertificates } from "../../core/host/ca/directory.ts";
-import { tighten, tightenNode } from "../../core/platform/private_files.ts";
+import { tighten } from "../../core/platform/private_files.ts";
 import type { Directories } from "../../core/server/directories.ts";
 import type { Monitored } from "../../core/host/monitor/http.ts";
 import { serverAddress } from "../process/address.ts";
@@ -211,6 +211,9 @@ export function holdDirectory(directory: string): Cancel {
   }
 }
 
+/** The entries that kv makes in the cluster's directory. */
+const OWN_ENTRY = /^((data|sb|master)\d+|coordinator|zookeeper|certs|lock|secrets|operator-password)$/;
+
 /**
  * Checks the directories of all nodes, against the ring if that is known already. Only if nothing is refused, it makes
  * the first changes in the cluster's directory: it makes kv's files private, and creates the certificates.
@@ -223,8 +226,7 @@ export async function checkDirectories(plan: Plan, ring?: Ring): Promise<Directo
     await Directories.check(world, plan.config, plan.present.map(({ directory }) => directory)),
   );
   if (ring !== undefined) directories.checkRing(ring);
-  for (const { directory } of plan.present) tightenNode(directory, world.log);
-  tighten(`${plan.directory}/coordinator`, world.log);
+  tighten(plan.directory, world.log, (name) => OWN_ENTRY.test(name));
   if (plan.makesCertificates) ensureCertificates(`${plan.directory}/certs`);
   onError.move();
   return directories;

@@ -6,6 +6,8 @@ import type { Log } from "./ports.ts";
 
 const OWNER_BITS = 0o7700;
 const OTHERS_BITS = 0o077;
+/** The bit that marks a directory which all users share, such as /tmp. */
+const STICKY_BIT = 0o1000;
 
 /** The entries of a node's directory. The operator may keep other files there, which stay as they are. */
 const NODE_ENTRY =
@@ -20,7 +22,7 @@ export function tightenNode(directory: string, log: Log): void {
  * Makes a directory private if it exists, with all that is below it. It follows no symbolic link within the directory.
  * A failure is only logged, since a volume may belong to another user, or have no modes.
  *
- * @param isOwn says which entries of the directory itself are kv's
+ * @param isOwn says which entries of the directory itself are kv's. If it has others, it keeps its own mode
  */
 export function tighten(directory: string, log: Log, isOwn = (_name: string) => true): void {
   const failures: unknown[] = [];
@@ -28,9 +30,10 @@ export function tighten(directory: string, log: Log, isOwn = (_name: string) => 
     try {
       const { mode, isSymlink, isDirectory } = stat(path);
       if (isSymlink) return;
-      const names = isDirectory ? systemDisk.list(path).filter(isIncluded) : [];
-      for (const name of names) visit(`${path}/${name}`, Deno.lstatSync, () => true);
-      if (mode !== null && (mode & OTHERS_BITS) !== 0) Deno.chmodSync(path, mode & OWNER_BITS);
+      const names = isDirectory ? systemDisk.list(path) : [];
+      for (const name of names.filter(isIncluded)) visit(`${path}/${name}`, Deno.lstatSync, () => true);
+      if (mode === null || (mode & STICKY_BIT) !== 0 || !names.every(isIncluded)) return;
+      if ((mode & OTHERS_BITS) !== 0) Deno.chmodSync(path, mode & OWNER_BITS);
     } catch (error) {
       if (!(error instanceof Deno.errors.NotFound)) failures.push(error);
     }

@@ -29,14 +29,9 @@ Deno.test("private files: a start tightens those of a node, and no others", asyn
   Deno.symlinkSync(`${path}/notes.txt`, `${path}/files/link`);
   const logged: string[] = [];
   for (const each of [path, `${path}/missing`]) tightenNode(each, (_, text) => void logged.push(text));
-  assertEquals([...directories, ...files].map((name) => modeOf(`${path}/${name}`)), [
-    "700",
-    "700",
-    "700",
-    "600",
-    "600",
-    "600",
-    "644",
-  ]);
-  assertEquals(logged, []);
+  const modes = [...directories, ...files].map((name) => modeOf(`${path}/${name}`));
+  assertEquals(modes.join(" "), "755 700 700 600 600 600 644");
+  Deno.removeSync(`${path}/notes.txt`);
+  tightenNode(path, (_, text) => void logged.push(text));
+  assertEquals([modeOf(path), logged], ["700", []]);
 });
