@@ -117,8 +117,13 @@ class Watch {
     const nowMs = systemClock.monotonicMs();
     if (nowMs - this.#loggedMs < LOG_PERIOD_MS) return;
     const connections = descriptors().takeLosses();
+    const closed = strangers().takeClosed();
+    if (connections + closed > 0) this.#loggedMs = nowMs;
+    if (closed > 0) {
+      const what = "connections were turned away, since too many had not logged in";
+      this.log("warn", `${what}. Look for a client that leaks them`, { connections: closed });
+    }
     if (connections === 0) return;
-    this.#loggedMs = nowMs;
     const what = "connections were turned away, to keep file descriptors for the storage";
     this.log("warn", `${what}. ${RAISE_THE_LIMIT}`, { connections, limit: descriptors().limit });
   }

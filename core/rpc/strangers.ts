@@ -17,6 +17,7 @@ export class Strangers {
   /** The function that closes each connection, oldest first. */
   readonly #connections = new Map<string, () => void>();
   readonly max: number;
+  #closed = 0;
 
   constructor(openFilesLimit: number) {
     this.max = Math.max(ROOM.min, Math.min(ROOM.max, Math.floor(openFilesLimit * ROOM.share)));
@@ -30,8 +31,16 @@ export class Strangers {
     for (const [oldest, closeOldest] of this.#connections) {
       if (this.#connections.size <= this.max) break;
       this.#connections.delete(oldest);
+      this.#closed++;
       closeOldest();
     }
+  }
+
+  /** Returns how many connections were closed since the last call. */
+  takeClosed(): number {
+    const closed = this.#closed;
+    this.#closed = 0;
+    return closed;
   }
 
   /** Notes that the connection has logged in. */
