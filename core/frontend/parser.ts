@@ -112,10 +112,15 @@ export class RequestParser {
 
   /** Returns a second parser over the unparsed input, to look ahead without consuming it. Call it between requests. */
   fork(): RequestParser {
-    assert(this.#missing === 0, "a parser is forked between requests");
+    assert(this.isBetweenRequests, "a parser is forked between requests");
     const fork = new RequestParser(this.limits);
     fork.feed(this.#input.subarray(this.#at, this.#end));
     return fork;
+  }
+
+  /** Whether no request has been parsed in part. */
+  get isBetweenRequests(): boolean {
+    return this.#missing === 0;
   }
 
   #replaceInput(input: Uint8Array, end: number): void {

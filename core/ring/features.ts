@@ -32,3 +32,8 @@ export function recordsFollowing({ level }: { readonly level: number }): boolean
 export function allServersLogIn({ level }: { readonly level: number }): boolean {
   return level >= 10;
 }
+
+/** Whether owners keep the place of a closed connection's writes. One of 0.9 would refuse the request. */
+export function hasPlaceholders({ level }: { readonly level: number }): boolean {
+  return level >= 10;
+}

@@ -53,6 +53,24 @@ export interface Stall {
   readonly sinceMs: number;
 }
 
+/**
+ * Whether the writes of a closed connection keep their place, ahead of later writes to their keys.
+ *
+ * - `kept`: the owners hold later writes back, or are being asked to.
+ * - `none`: nothing holds them back, or an owner does not say whether it does.
+ * - `lost`: an owner has refused or failed, so later writes may have run.
+ */
+export type PlaceState = "kept" | "none" | "lost";
+
+/** The commands that a closed connection has received, and has not passed to its lane. */
+export interface Unstarted {
+  readonly calls: readonly Args[];
+  /** The database in which the first of them runs. */
+  readonly db: number;
+  /** Whether a further command runs in the front end, and may still bring a unit. */
+  readonly isPreparing: boolean;
+}
+
 /** Commands whose client gets no result: a single one, an EXEC, or those of a bundle. */
 export interface LostCommands {
   /** The name of the first one. */
@@ -90,6 +108,8 @@ export interface LaneListener {
   mustWait?(nowMs: number): boolean;
   /** Whether the client has ended its input, or its connection has closed. */
   readonly isEnded?: boolean;
+  /** Whether the connection starts no command until its client reads its replies. */
+  readonly waitsForReader?: boolean;
   /** Reports commands that never run, because the lane was abandoned or closed. */
   dropped?(commands: LostCommands): void;
   /** Reports writes that have run, and whose result has come after {@link isEnded}. */
@@ -216,6 +236,9 @@ export interface Lane {
    * `LaneListener.mustWait`.
    */
   proceed(): void;
+  /** Has the owners keep the place of the lane's writes and of these, since the client has closed. Call it once at most. */
+  keepPlace(unstarted: Unstarted): void;
+  readonly place: PlaceState;
   /** Fails all units but the writes in flight, which get no further attempt. A blocking command is left to `interrupt`. */
   abandon(): void;
   /**

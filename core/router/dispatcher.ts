@@ -129,7 +129,10 @@ export class Dispatcher implements BatchesListener {
     if (!this.admit(lane, unit, arrival)) return;
     const isOrderedWrite = lane.order === "strict" && unit.writes && this.upstreams.slotCount !== 1;
     if (isOrderedWrite && unit.routingKeys.length === 0) unit.home = keylessSlotOf(unit);
-    if (arrival === undefined || !this.#runDirectly(lane, unit, arrival)) this.#wake(lane);
+    if (lane.placeholders !== undefined) {
+      if (unit.writes && unit.patience === "limited") lane.placeholders.cover(unit);
+      this.#wake(lane);
+    } else if (arrival === undefined || !this.#runDirectly(lane, unit, arrival)) this.#wake(lane);
     if (++this.#added === EARLY_FLUSH_UNITS) inMicrotask(this.#flush);
   }
 
@@ -200,6 +203,7 @@ export class Dispatcher implements BatchesListener {
     for (const writer of this.#writers.all) writer.close();
     for (const lane of this.#active) {
       lane.timer?.cancel();
+      lane.placeholders?.end("lost");
       for (const unit of lane.units) {
         unit.finish((unit.isWriteInFlight ? unknown : tryAgain)("the front end is stopping"));
       }
@@ -246,6 +250,7 @@ export class Dispatcher implements BatchesListener {
   /** Puts the lane's units that may go now into batches. */
   #pass(lane: LaneQueue, round: Round): void {
     if (lane.listener?.mustWait?.(round.nowMs)) return;
+    if (lane.placeholders?.isPending) return;
     this.directReads.tryAgain(lane);
     const units = lane.units = lane.units.filter(({ state }) => state !== "over");
     const gathering = lane.order === "strict" && gatheringOf(units, this.routes, BATCH_BYTES, round.nowMs);
@@ -369,7 +374,11 @@ export class Dispatcher implements BatchesListener {
   #send(batch: Batch, nowMs: number): void {
     batch.sentMs = nowMs;
     const { upstream, slot, entries, bytes, writer } = batch;
-    const attempts = entries.map(({ unit, lane }) => unit.attempt(lane.id));
+    const attempts = entries.map(({ unit, lane }) => {
+      const attempt = unit.attempt(lane.id);
+      lane.placeholders?.mark(attempt, unit, slot);
+      return attempt;
+    });
     if (writer !== undefined) return writer.send(upstream, attempts, bytes, batch, nowMs);
     const read = {
       slot,

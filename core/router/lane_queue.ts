@@ -8,6 +8,7 @@ import { abandoned, behindFailure, tryAgain, unknown } from "./errors.ts";
 import { CarriedReads } from "./carried_reads.ts";
 import type { PendingUnit } from "./pending_unit.ts";
 import type { Order } from "./order.ts";
+import type { Placeholders } from "./placeholders.ts";
 import { ShardStreak } from "./shard_streak.ts";
 import type { Completion } from "../../proto/gen/kv/v1/redis.ts";
 
@@ -53,6 +54,8 @@ export class LaneQueue {
    * has waited for those clients.
    */
   suppliedKeys: readonly RowName[] | undefined;
+  /** Keeps the place of the lane's writes, once its client has closed. */
+  placeholders: Placeholders | undefined = undefined;
   /** Whether this lane is scheduled, so that the dispatcher looks at its units when it next forms batches. */
   isAwake = false;
   timer: { readonly atMs: number; readonly cancel: Cancel } | undefined;

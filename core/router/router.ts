@@ -28,12 +28,14 @@ import {
   INTERRUPTED,
   type Lane,
   type LaneListener,
+  type PlaceState,
   type Respondent,
   type Split,
   type Stall,
   type Topic,
   type Tracker,
   type TrackingOptions,
+  type Unstarted,
 } from "./backend.ts";
 import type { Blocker } from "./blocking/blocker.ts";
 import { Blocking } from "./blocking/blocking.ts";
@@ -49,6 +51,7 @@ import { UnconfirmedReads } from "./unconfirmed_reads.ts";
 import type { Request, Response } from "./upstream.ts";
 import { Upstreams } from "./upstreams.ts";
 import type { Order } from "./order.ts";
+import { Placeholders } from "./placeholders.ts";
 import { Roster } from "./roster.ts";
 import { Routes } from "./routes.ts";
 import { splitBundle } from "./split_bundle.ts";
@@ -442,9 +445,19 @@ class RouterLane implements Lane {
     if (this.#queue.units.length > 0) this.#queue.wake();
   }
 
+  keepPlace(unstarted: Unstarted): void {
+    const { upstreams, clock } = this.router;
+    this.#queue.placeholders ??= new Placeholders(this.#queue, upstreams, clock, unstarted);
+  }
+
+  get place(): PlaceState {
+    return this.#queue.placeholders?.state ?? "none";
+  }
+
   abandon(): void {
     this.#isAbandoned = true;
     this.#queue.abandon();
+    this.#queue.placeholders?.end("none");
   }
 
   unblock(error?: CommandError): boolean {
@@ -472,6 +485,7 @@ class RouterLane implements Lane {
     }
     if (this.#blocker !== undefined) this.router.blocking.abandon(this.#blocker);
     if (this.#announced !== undefined) this.announce({ ...this.#announced, name: "" });
+    this.#queue.placeholders?.end("none");
     this.#tracker?.close();
     this.router.subscriptions.leave(this.#subscriber);
     this.#queue.wake();

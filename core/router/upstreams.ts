@@ -6,6 +6,7 @@ import { UPLOAD_BYTES_MAX } from "../keyspace/redis/unit.ts";
 import { KvError, UnreachableError } from "../platform/errors.ts";
 import type { KeyLayout } from "../platform/limits.ts";
 import { Listeners } from "../platform/listeners.ts";
+import { hasPlaceholders } from "../ring/features.ts";
 import { slotOfKey } from "../ring/keys.ts";
 import { keyOf, membersOf, type Ring } from "../ring/ring.ts";
 import { Upstream, type UpstreamListener } from "./upstream.ts";
@@ -88,6 +89,12 @@ export class Upstreams implements RingListener, UpstreamListener {
   /** Whether the cluster follows a Redis. */
   get isFollowing(): boolean {
     return this.#source.current?.following !== undefined;
+  }
+
+  /** Whether the ring's level lets owners keep the place of a closed connection's writes. */
+  get hasPlaceholders(): boolean {
+    const ring = this.#source.current;
+    return ring !== undefined && hasPlaceholders(ring);
   }
 
   /** How keys map to slots, or undefined before the first ring. */

@@ -6,6 +6,7 @@ import type { Steps } from "../keyspace/steps.ts";
 import type { KvError } from "../platform/errors.ts";
 import type { Caller } from "../platform/ports.ts";
 import type { WriteIdentity } from "../replication/write.ts";
+import type { Placeholder } from "./placeholder.ts";
 import type { MessagePlace } from "../../proto/gen/kv/v1/redis.ts";
 import type { CommandResult } from "../../proto/gen/kv/v1/txn.ts";
 
@@ -34,6 +35,8 @@ export interface RunnableUnit {
    * because of another one.
    */
   readonly bundled?: number | undefined;
+  /** Set if the unit's client has gone, and the unit may run only while a placeholder keeps its place. */
+  place?: UnitPlace | undefined;
   /** Set while the unit's current run is timed. Whoever runs the unit stops it at each pause, and at the run's end. */
   readonly stopwatch?: { stop(): void; resume(): void } | undefined;
   /** Tells a large unit how long it has taken, from when it was found to be large until it ended. */
@@ -69,6 +72,14 @@ export interface RunnableUnit {
    * @param sink the unit may write the start of its result there, and then returns only the rest
    */
   run(context: Context, caller: Caller, sink?: ResultSink): Uint8Array | Steps<Uint8Array>;
+}
+
+/** A unit's tie to the placeholder of its connection. */
+export interface UnitPlace {
+  /** It is undefined if the slot's owner knows of none. */
+  readonly placeholder: Placeholder | undefined;
+  /** Whether the placeholder ends when the unit is done. */
+  readonly isLast: boolean;
 }
 
 /** A large unit as a series of short ones, which touch only the keys that they declare. */
@@ -140,6 +151,8 @@ export interface BatchWaiter {
    * fails with `client-forgotten` if the batch's result is no longer kept.
    */
   failed(error: KvError): void;
+  /** Called when the batch has appended its record, unless its unit is large. */
+  logged?(results: readonly CommandResult[]): void;
   /** Called periodically before the batch ends, while it is a running large unit or waits for one. */
   progress?(): void;
 }

@@ -482,6 +482,7 @@ export class PendingBatch implements Waiting {
       this.#whenProven(run, reply);
     }
     this.#peeker?.close();
+    run.usedPlaceholders?.forEach((placeholder) => placeholder.end("used"));
     for (const claim of run.claims) access.holder.find(claim.slot)?.used(claim.rowName, nowMs);
     if (batch.kind === "reserve") {
       const writable = run.claims.filter(({ writes }) => writes);
@@ -610,6 +611,7 @@ export class PendingBatch implements Waiting {
     const stamp = batch.identity.clientId === "" || isRefused ? undefined : this.#stamp(outcome);
     const lsn = owner.appender.appendEffects(all, !run.rows.overlay.grows(), stamp);
     this.#hasRecord = true;
+    this.waiter.logged?.(run.results);
     holder.logged({ epoch: owner.epoch, number: lsn }, foreign);
     const appendedMs = clock.recentMs();
     // The run itself is not kept until the commit.

@@ -52,6 +52,8 @@ export function ageOf(priority: number): number {
 
 export interface Pinner {
   readonly priority: number;
+  /** The age of a placeholder, and undefined for any other pinner. */
+  readonly placeholderAge?: number;
   /**
    * The keys that this waiter has pinned, and for each key in a group also `partOf(group, slot)`. {@link Pins}
    * maintains the set.
@@ -60,7 +62,7 @@ export interface Pinner {
 }
 
 /**
- * The pins at one slot, on its own keys and on those of other slots. They affect progress only, never safety. A waiter
+ * The pins at one slot, on its own keys and on those of other slots. They affect order and progress, never atomicity. A waiter
  * adds its pins one by one, and a sliced run pins all keys that it has used.
  */
 export class Pins {
@@ -105,6 +107,24 @@ export class Pins {
   defendsKey(key: UsedKey, priority: number): boolean {
     return (this.#heedsWaiters(priority) && this.#waiterDefends(key.rowName, key.slot, priority)) ||
       (!this.runs.isEmpty && this.runs.defendKey(key.space, key.packed, priority));
+  }
+
+  /**
+   * Whether a unit of this age would overtake a placeholder, other than the `used` ones, by writing the claimed keys.
+   * {@link defends} does not tell, since a unit has the priority of the oldest one in its batch.
+   */
+  overtakes(
+    claims: readonly { readonly rowName: RowName; readonly writes: boolean }[],
+    age: number,
+    used?: ReadonlySet<Pinner>,
+  ): boolean {
+    const isAhead = (pinner: Pinner) => (pinner.placeholderAge ?? Infinity) < age && !used?.has(pinner);
+    return claims.some((claim) => claim.writes && this.#pinners.get(claim.rowName)?.values().some(isAhead));
+  }
+
+  /** Whether no waiter has pinned a key. */
+  get isEmpty(): boolean {
+    return this.#pinners.size === 0;
   }
 
   /** A run with precedence began when no older waiter had pinned its keys. Pins that came later do not stop it. */

@@ -18,6 +18,7 @@ import { PausedRuns } from "./execution/slices.ts";
 import type { KeyRange } from "./delegation/names.ts";
 import { OpenSlotBatch } from "./open_batch.ts";
 import { ageOf, Pins, priorityOf } from "./pins.ts";
+import { Placeholder } from "./placeholder.ts";
 import { DirectReader } from "./direct/reader.ts";
 import type { Run } from "./execution/run.ts";
 import { CONTENDED_MS_MAX, type NodeParts, STUCK_MS } from "./slot.ts";
@@ -167,6 +168,16 @@ export class SlotTransactions {
       pending.fail(error as Error);
     }
     if (!this.#isIdle()) this.#wake();
+  }
+
+  /** Begins a placeholder, which is older than all units that come after it. */
+  keepPlace(): Placeholder {
+    const parts = this.#parts;
+    this.#open?.close();
+    const placeholder = new Placeholder(parts, parts.ages.stamp());
+    parts.waiters.add(placeholder);
+    this.#wake();
+    return placeholder;
   }
 
   killScripts(caller: Caller): number {

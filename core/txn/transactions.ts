@@ -29,6 +29,7 @@ import { Validator } from "./peeks/validator.ts";
 import { delegation, SlotChannel } from "./delegation/slot_channel.ts";
 import { Ages } from "./pins.ts";
 import type { NodeParts } from "./slot.ts";
+import type { Placeholder } from "./placeholder.ts";
 import { SlotTransactions } from "./slot_transactions.ts";
 import type { InvalidPeek, PreloadedRow, SlotMessage } from "../../proto/gen/kv/v1/txn.ts";
 import { hostSlotOf } from "./delegation/holder_numbers.ts";
@@ -174,6 +175,14 @@ export class Transactions {
     const followed = mayFollow ? this.#followed : undefined;
     const reader = this.#inUse(slot)?.readerFor(caller) ?? (followed && this.#followerFor(caller));
     return reader?.read(slot, unit, nowMs, followed) ?? "no_lease";
+  }
+
+  /** Begins a placeholder at the slot. Throws KvError unless this node serves the slot. */
+  keepPlace(slot: number): Placeholder {
+    const owner = this.parts.ownership.ownerAt(slot);
+    const served = this.of(owner);
+    if (served === undefined) throw owner.readRefusal();
+    return served.keepPlace();
   }
 
   #followerFor(caller: Caller): DirectReader {

@@ -1,21 +1,21 @@
 /**
- * Whether a client still waits for its commands. A client that times out closes its connection, and goes on elsewhere. A
- * command that it has left behind must not run later, when it would land on newer data. But a script that pipes commands
- * into a socket closes it too, and those must run. So after the close, commands run for as long as they make progress.
- * Once the client has shown that it still takes replies, they wait like those of an open connection.
+ * Whether the commands of a client that has closed still run. A script that pipes commands into a socket closes it, and
+ * those must run, as in Redis. But a client that times out closes too, and goes on elsewhere, so what it has left behind
+ * must not land on newer data. So commands wait for as long as the owners keep their place. Without a place they run only
+ * while they make progress, or once the client has shown that it still takes replies.
  */
 
 import { LONG_HANG_MS } from "../../overload/hang_watch.ts";
 import type { HangGuard } from "./hang_guard.ts";
-import type { Stall } from "../../router/backend.ts";
+import type { PlaceState, Stall } from "../../router/backend.ts";
 import { assert } from "../../platform/assert.ts";
 import type { Cancel, World } from "../../platform/ports.ts";
 
-/** The commands of a closed connection are dropped when they have made no progress for this long. */
+/** The commands of a closed connection without a place are dropped when they have made no progress for this long. */
 export const STALL_MS_MAX = 1000;
 /**
  * The commands of a closed connection are dropped after waiting this long, if they wait for something lengthy: an
- * outage or a large command. That leaves the time to reconnect to an owner that is back.
+ * outage, or a large command while they have no place. That leaves the time to reconnect to an owner that is back.
  */
 const OBSTRUCTED_MS_MAX = 250;
 /**
@@ -42,6 +42,7 @@ export interface PresenceLink {
   readonly waitingBytes: number;
   /** What the connection's oldest unfinished command waits for; undefined if there is none. */
   readonly stall: Stall | undefined;
+  readonly place: PlaceState;
   /** Drops all commands that are not in flight, and closes the connection. */
   abandon(): void;
   /** Resumes the connection's commands, which were paused while it was in doubt whether the client still waits. */
@@ -86,7 +87,7 @@ export class Presence {
     return this.#doubts > 0 || this.#cancelCheck !== undefined || hangGuard.hangs > this.#hangsAtDismissal;
   }
 
-  /** Whether the connection's waiting commands would be dropped if the client closed its side now. */
+  /** Whether the connection's waiting commands might be dropped if the client closed its side now. */
   get dependsOnEnd(): boolean {
     const nowMs = this.server.world.clock.monotonicMs();
     return this.#isInDoubt(nowMs) || this.#isOverdue(nowMs, "at the close");
@@ -138,14 +139,16 @@ export class Presence {
   }
 
   #isOverdue(nowMs: number, when: "at the close" | "later"): boolean {
-    const { stall } = this.link;
+    const { stall, place } = this.link;
     if (stall === undefined) return false;
+    if (place === "kept" && stall.cause !== "outage") return false;
     const waitedMs = nowMs - stall.sinceMs;
     // A client that closes without having waited has not timed out, and Redis would run its command too.
     const hasGivenUp = stall.cause === "large command" && when === "at the close";
     if (hasGivenUp) return waitedMs >= OBSTRUCTED_MS_MAX;
     // A standalone server has one queue, in which a later write cannot overtake. So a slow disk drops nothing there.
     if (this.server.hangGuard.placement === "standalone") return false;
+    if (place === "lost") return true;
     return waitedMs >= (stall.cause === "outage" ? OBSTRUCTED_MS_MAX : STALL_MS_MAX);
   }
 

@@ -31,6 +31,7 @@ import { Audience, type Channels } from "./channels.ts";
 import type { KeyWaits } from "./key_waits.ts";
 import type { MessageHistory } from "./message_history.ts";
 import type { NamedClients } from "./named_clients.ts";
+import { Placeholders } from "./placeholders.ts";
 import type { RunningTimes } from "./running_times.ts";
 import { SendBuffer } from "./send_buffer.ts";
 import { TrackedKeys, type TrackingParts } from "./tracked_keys.ts";
@@ -42,6 +43,7 @@ import {
   type Completion,
   type KeyPosition,
   type MessagePlace,
+  type PlaceholderRequest,
   type Published,
   type RedisBatch,
   type RedisEvents,
@@ -85,7 +87,7 @@ const UNREAD = new KvError("outcome-unknown", "the front end has not read its ea
 export interface ConnectionParts extends TrackingParts {
   readonly nodeId: string;
   readonly clock: Clock;
-  readonly transactions: Pick<Transactions, "run" | "open" | "read">;
+  readonly transactions: Pick<Transactions, "run" | "open" | "read" | "keepPlace">;
   readonly surveys: Surveys;
   readonly validator: WriteIdValidator;
   readonly metrics: Pick<OperationMetrics, "addRedis">;
@@ -105,6 +107,7 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
   readonly #unsent: SendBuffer;
   readonly #uploads: Uploads;
   readonly #tracked: TrackedKeys;
+  readonly #placeholders: Placeholders;
   readonly #audience: Audience;
   /**
    * The front end's messages that still have requests to start, oldest first. `#next` is the index of the next request
@@ -134,6 +137,7 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
     this.#unsent = new SendBuffer(outgoing, parts.clock, () => this.#advance());
     this.#tracked = new TrackedKeys(parts, caller, this.#unsent);
     this.#uploads = new Uploads(parts.uploadTotals, parts.runningTimes);
+    this.#placeholders = new Placeholders(parts.transactions, caller);
     this.#audience = new Audience(
       caller,
       (message) => this.#publish(message),
@@ -227,6 +231,7 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
     this.#unsent.close();
     this.#uploads.close();
     this.#tracked.close();
+    this.#placeholders.close();
     this.parts.surveys.remove(this);
     for (const end of this.#waits.values()) end();
     this.parts.channels.remove(this.#audience);
@@ -289,6 +294,8 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
         return this.#run(id, body.batch, cameAtMs);
       case "wait":
         return this.#wait(id, body.wait);
+      case "placeholder":
+        return this.#keepPlace(id, body.placeholder);
       case "unitPart":
         this.#uploads.add(id, body.unitPart);
         return this.#progress(id);
@@ -331,8 +338,18 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
     }
   }
 
-  #run(id: number, request: RedisBatch, cameAtMs: number): void {
+  #checkDeadline(request: RedisBatch | PlaceholderRequest): void {
     if (request.deadlineMs !== undefined && this.parts.clock.recentMs() > request.deadlineMs) throw LATE;
+  }
+
+  #keepPlace(id: number, request: PlaceholderRequest): void {
+    checkSlots([request.slot], this.parts.msn);
+    this.#checkDeadline(request);
+    this.#unsent.add(id, { $case: "placeholderAge", placeholderAge: this.#placeholders.update(request) });
+  }
+
+  #run(id: number, request: RedisBatch, cameAtMs: number): void {
+    this.#checkDeadline(request);
     const batch = this.#validated(id, request);
     this.parts.transactions.run(batch, this.#admit(id, request, batch, cameAtMs));
   }
@@ -341,8 +358,10 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
   #admit(id: number, request: RedisBatch, batch: Batch, cameAtMs: number): BatchWaiter & { bytes: number } {
     const bytes = request.units.reduce((sum, unit) => sum + bytesOfUnit(unit), 0);
     const endAttribution = this.#tracked.expect(request);
+    const { committing } = this.#placeholders;
     const finish = (reply: BatchReply | KvError) => {
       endAttribution?.();
+      committing.delete(batch);
       this.#batches--;
       this.#uploads.release(id);
       this.#batchBytes -= flight.bytes;
@@ -354,7 +373,8 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
     };
     this.#batches++;
     this.#batchBytes += bytes;
-    const flight = { bytes, done: finish, failed: finish, progress: () => this.#progress(id) };
+    const logged = (results: readonly CommandResult[]) => void committing.set(batch, results);
+    const flight = { bytes, done: finish, failed: finish, logged, progress: () => this.#progress(id) };
     return flight;
   }
 
@@ -388,7 +408,14 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
     const { caller } = this;
     // `map` would return another kind of array once V8 has optimized it, and all its readers would be compiled again.
     const runnable: RunnableUnit[] = [];
-    for (const unit of units) runnable.push(uploaded ?? new RunnableRedisUnit(unit, this.parts.runningTimes));
+    for (const unit of units) {
+      const each: RunnableUnit = uploaded ?? new RunnableRedisUnit(unit, this.parts.runningTimes);
+      if (unit.hasPlaceholder) {
+        const placeholder = this.#placeholders.find(slot, unit.connection);
+        each.place = { placeholder, isLast: unit.endsPlaceholder === true };
+      }
+      runnable.push(each);
+    }
     const isAbandoned = this.#isAbandoned;
     return { kind, slot, caller, units: runnable, identity, requestHash, untilMs: Infinity, isAbandoned };
   }

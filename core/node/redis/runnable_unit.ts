@@ -17,7 +17,7 @@ import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Caller } from "../../platform/ports.ts";
 import { checkDatabase } from "../../platform/spaces.ts";
-import type { Pieces, ResultSink, RunnableUnit } from "../../txn/batch.ts";
+import type { Pieces, ResultSink, RunnableUnit, UnitPlace } from "../../txn/batch.ts";
 import { piecesOf } from "./pieces.ts";
 import type { RunningTimes, Stopwatch } from "./running_times.ts";
 import { type BlockedOn, type Completion, KeyPositions, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
@@ -34,6 +34,7 @@ export class RunnableRedisUnit implements RunnableUnit {
   #keys: readonly RowName[] | undefined = undefined;
   stopwatch: Stopwatch | undefined = undefined;
   #hasRun = false;
+  place: UnitPlace | undefined = undefined;
 
   /**
    * Validates the unit. Throws KvError `invalid` if it is malformed.

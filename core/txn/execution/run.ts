@@ -24,6 +24,7 @@ import { Redirect, RunPlacement } from "./run_placement.ts";
 import { type Attempted, refused } from "./run_results.ts";
 import { type RunHooks, RunRows } from "./run_rows.ts";
 import { isHopeless, RECORD_BYTES_MAX, RECORD_ROWS_MAX, recordOverflow } from "./run_size.ts";
+import type { Placeholder } from "../placeholder.ts";
 import type { SlotParts } from "../slot.ts";
 import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";
 
@@ -56,6 +57,8 @@ export class Run implements RunHooks {
   readonly following: Context["following"];
   readonly limits: ReturnType<typeof limitsOf>;
   readonly beganMs: number | undefined;
+  /** The placeholders whose last writes are done. They hold back no later unit of the run. */
+  usedPlaceholders: Set<Placeholder> | undefined;
   isFinished = false;
   /** Whether a unit was left not done because it is large. */
   isLarge = false;
@@ -317,6 +320,7 @@ export class Run implements RunHooks {
 
   /** Runs one unit. Unless it is done, it leaves no effect. */
   #attempt(unit: RunnableUnit, index: number): Attempted | Steps<Attempted> {
+    if (unit.place !== undefined && unit.place.placeholder?.isLost !== false) return {};
     const slot = this.#betterSlot(unit, index);
     if (slot !== undefined) return { slot };
     if (this.rows.peeker && unit.isLong === false && unit.keys.length > SHORT_KEYS_MAX) {
@@ -405,17 +409,25 @@ export class Run implements RunHooks {
   }
 
   /**
-   * Keeps the result of the current unit, which has run to its end and fits into the record. If memory is short, the
-   * unit is rolled back instead.
+   * Keeps the result of the current unit, which has run to its end and fits into the record. If memory is short, or a
+   * closed connection's write comes first, the unit is rolled back instead.
    */
   #keep(reply: Uint8Array): Attempted {
-    const { rows } = this;
+    const { rows, parts: { pins } } = this;
+    const { place } = this.#unit!;
+    if (
+      !pins.isEmpty && this.mode === "batch" && pins.overtakes(rows.claims, this.age, this.usedPlaceholders)
+    ) {
+      this.#rollBack();
+      return { isBehindLong: true };
+    }
     if (growsFullIndex(this.parts, this.access, rows.overlay, this.#unit!)) {
       this.#rollBack();
       return this.#whenFull();
     }
     if (!this.memory.admitsReply(reply.length, this.#replyBytes)) return this.#withoutRoom();
     this.#replyBytes += reply.length + 8;
+    if (place?.isLast) (this.usedPlaceholders ??= new Set()).add(place.placeholder!);
     for (const claim of rows.claims) (claim.peek === undefined ? this.claims : this.peeked).push(claim);
     if (this.#unit!.onlyInspects?.() !== true) rows.touch();
     return { result: { $case: "done", done: reply } };

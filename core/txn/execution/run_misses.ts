@@ -59,7 +59,7 @@ export class RunMisses {
   readonly claims: Claim[] = [];
   /** The connections that wait for a miss, each with the index in the batch of the unit that has it. */
   waiting: Map<number, number> | undefined;
-  /** Whether a unit that is not done shares a key with a long unit. */
+  /** Whether a unit that is not done shares a key with a long unit, or waits behind a placeholder. */
   isBehindLong = false;
   /**
    * Whether the batch's next run should see the same time as this one. A script may build key names from the time, and
@@ -128,10 +128,10 @@ export class RunMisses {
   }
 
   /** Has the batch wait for the current unit's misses, and pin the `wanted` keys. Returns the unit's result. */
-  #wait({ unit, index }: Trial, claims: readonly Cell[], wanted: Iterable<Cell>): Attempted {
+  #wait({ unit, index, age }: Trial, claims: readonly Cell[], wanted: Iterable<Cell>): Attempted {
     this.waitFor(wanted);
     if (this.mode === "sliced") this.all.push(...this.rows.clockMisses());
-    else if (this.#sharesKeyWithLong(claims)) {
+    else if (this.#sharesKeyWithLong(claims) || this.parts.pins.overtakes(claims, age)) {
       this.isBehindLong = true;
       return { isBehindLong: true };
     }

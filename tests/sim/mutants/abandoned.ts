@@ -151,6 +151,36 @@ export const ABANDONED_MUTANTS: readonly Mutant[] = [
       "a worker stops for good",
     ],
   ]),
+  ...mutantsOf("core", { test: "tests/unit/frontend/placeholders_test.ts" }, [
+    [
+      "placeholder: a write that keeps its place is dropped all the same",
+      "frontend/flow/presence.ts",
+      'if (place === "kept" && stall.cause !== "outage") return false;',
+      "",
+      "a long MULTI loses the writes of clients that close behind it",
+    ],
+    [
+      "placeholder: it pins nothing",
+      "txn/placeholder.ts",
+      "pins.add(this, key, owner.slot);",
+      "",
+      LANDS,
+    ],
+    [
+      "placeholder: a write passes it in the batch of an older one",
+      "txn/pins.ts",
+      "(pinner.placeholderAge ?? Infinity) < age",
+      "false",
+      LANDS,
+    ],
+    [
+      "placeholder: it outlasts its front end",
+      "txn/placeholder.ts",
+      "this.#leaseLeftMs -= RECALL_MS;",
+      "",
+      "a proxy that hangs keeps keys from everybody",
+    ],
+  ]),
   ...mutantsOf("core/rpc", { test: "tests/unit/rpc/hang_gate_test.ts" }, [
     [
       "abandoned: a cancelled call runs after a hang",

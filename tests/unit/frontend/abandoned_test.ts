@@ -379,7 +379,7 @@ Deno.test("outage: a blocking command that cannot wait closes its connection wit
   });
 });
 
-Deno.test("closed: behind a large command, a standalone server drops only the writes of a client that has waited", async () => {
+Deno.test("closed: without a place behind a large command, a standalone server drops the writes of a client that has waited", async () => {
   const world = await FrontWorld.start();
   world.held = [];
   const closeAfter = async (waitedMs: number) => {

@@ -104,6 +104,8 @@ export class TestLane implements Lane {
   failed = () => {};
   readonly stall = undefined;
   proceed = () => {};
+  keepPlace = () => {};
+  readonly place = "none";
   abandon = () => {};
   unblock = () => false;
   close = () => void (this.isClosed = true);

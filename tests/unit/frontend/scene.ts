@@ -11,9 +11,14 @@ import { TestClient } from "./front_world.ts";
 /** A front end on the client machine of a simulated cluster. Its own timeout is too long to end any command. */
 export async function scene(
   placement: Placement,
-  { timeoutMs = 60_000, beginsCutOff = false, hasOthers = false } = {},
+  {
+    timeoutMs = 60_000,
+    beginsCutOff = false,
+    hasOthers = false,
+    config = {} as Parameters<typeof world>[0],
+  } = {},
 ) {
-  const base = await world({ msn: 1 });
+  const base = await world({ msn: 1, ...config });
   const { ports, stage } = base;
   const { network, nodes, masters, clients } = stage.cluster;
   const machine = clients[0]!;

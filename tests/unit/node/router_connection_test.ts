@@ -77,6 +77,9 @@ function open(caller: Caller = MEMBER) {
     transactions: {
       run: (_batch, waiter) => void running.push(waiter),
       open: () => undefined,
+      keepPlace: () => {
+        throw new Error("no test here closes a connection");
+      },
       read: () => "other",
     },
     validator: new WriteIdValidator(clock),

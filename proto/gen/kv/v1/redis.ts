@@ -46,7 +46,30 @@ export interface RedisRequest {
     | { $case: "namedClient"; namedClient: NamedClient }
     | { $case: "listClients"; listClients: string }
     | { $case: "unitPart"; unitPart: UnitPart }
+    | { $case: "placeholder"; placeholder: PlaceholderRequest }
     | undefined;
+}
+
+/**
+ * Keeps the place of a closed connection's writes: units that reach the node later do not write these keys before
+ * them. A placeholder is lost with its stream or its owner, or after 3 s without a renewal.
+ */
+export interface PlaceholderRequest {
+  slot: number;
+  /** As in RedisUnit. */
+  connection: number;
+  /** Further keys of the slot. Their positions are 0. */
+  keys: KeyPosition[];
+  /** Makes the placeholder as old as this; 0 leaves its age. */
+  age: number;
+  /** The request fails if the placeholder is lost. */
+  isRenewal: boolean;
+  /** All writes of the connection are in one batch in flight. If that has logged them, no placeholder is needed. */
+  areAllSent: boolean;
+  /** Ends the placeholder. */
+  isOver: boolean;
+  /** As in RedisBatch. */
+  deadlineMs?: number | undefined;
 }
 
 /** A piece of an encoded RedisUnit that fits into no message. The batch repeats only the unit's scalar fields. */
@@ -93,6 +116,7 @@ export interface RedisEvent {
     | { $case: "clients"; clients: NamedClients }
     | { $case: "allEmpty"; allEmpty: boolean }
     | { $case: "progress"; progress: number }
+    | { $case: "placeholderAge"; placeholderAge: number }
     | undefined;
   /** With `gap`: only messages for this pattern were dropped, because it is too costly to match. */
   costlyPattern?: Uint8Array | undefined;
@@ -271,7 +295,15 @@ export interface RedisUnit {
     | number
     | undefined;
   /** Absent: searches have dialect 1, and follow Redis. */
-  searchDefaults?: SearchDefaults | undefined;
+  searchDefaults?:
+    | SearchDefaults
+    | undefined;
+  /** It is "not done" if the placeholder of its connection at this slot is lost. */
+  hasPlaceholder?:
+    | boolean
+    | undefined;
+  /** With `has_placeholder`: it is the connection's last write, so the placeholder ends when it is done. */
+  endsPlaceholder?: boolean | undefined;
 }
 
 /** How a front end's settings apply to the searches of one connection. */
@@ -542,6 +574,9 @@ export const RedisRequest = {
       case "unitPart":
         UnitPart.encode(message.body.unitPart, writer.uint32(90).fork()).ldelim();
         break;
+      case "placeholder":
+        PlaceholderRequest.encode(message.body.placeholder, writer.uint32(98).fork()).ldelim();
+        break;
     }
     return writer;
   },
@@ -643,6 +678,127 @@ export const RedisRequest = {
           }
 
           message.body = { $case: "unitPart", unitPart: UnitPart.decode(reader, reader.uint32(), message.body?.$case === "unitPart" ? message.body.unitPart : undefined) };
+          continue;
+        case 12:
+          if (tag !== 98) {
+            break;
+          }
+
+          message.body = { $case: "placeholder", placeholder: PlaceholderRequest.decode(reader, reader.uint32(), message.body?.$case === "placeholder" ? message.body.placeholder : undefined) };
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBasePlaceholderRequest(): PlaceholderRequest {
+  return {
+    slot: 0,
+    connection: 0,
+    keys: [],
+    age: 0,
+    isRenewal: false,
+    areAllSent: false,
+    isOver: false,
+    deadlineMs: undefined,
+  };
+}
+
+export const PlaceholderRequest = {
+  encode(message: PlaceholderRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.slot !== 0) {
+      writer.uint32(8).uint32(message.slot);
+    }
+    if (message.connection !== 0) {
+      writer.uint32(16).uint32(message.connection);
+    }
+    for (const v of message.keys) {
+      KeyPosition.encode(v!, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.age !== 0) {
+      writer.uint32(32).uint64(message.age);
+    }
+    if (message.isRenewal !== false) {
+      writer.uint32(40).bool(message.isRenewal);
+    }
+    if (message.areAllSent !== false) {
+      writer.uint32(48).bool(message.areAllSent);
+    }
+    if (message.isOver !== false) {
+      writer.uint32(56).bool(message.isOver);
+    }
+    if (message.deadlineMs !== undefined) {
+      writer.uint32(65).double(message.deadlineMs);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: PlaceholderRequest): PlaceholderRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBasePlaceholderRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.slot = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.connection = reader.uint32();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          reader.countElement();
+          message.keys.push(KeyPosition.decode(reader, reader.uint32()));
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.age = reader.uint64();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.isRenewal = reader.bool();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+
+          message.areAllSent = reader.bool();
+          continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+
+          message.isOver = reader.bool();
+          continue;
+        case 8:
+          if (tag !== 65) {
+            break;
+          }
+
+          message.deadlineMs = reader.double();
           continue;
       }
       reader.skip(tag);
@@ -856,6 +1012,9 @@ export const RedisEvent = {
       case "progress":
         writer.uint32(112).uint32(message.body.progress);
         break;
+      case "placeholderAge":
+        writer.uint32(120).uint64(message.body.placeholderAge);
+        break;
     }
     if (message.costlyPattern !== undefined) {
       writer.uint32(586).bytes(message.costlyPattern);
@@ -988,6 +1147,13 @@ export const RedisEvent = {
           }
 
           message.body = { $case: "progress", progress: reader.uint32() };
+          continue;
+        case 15:
+          if (tag !== 120) {
+            break;
+          }
+
+          message.body = { $case: "placeholderAge", placeholderAge: reader.uint64() };
           continue;
         case 73:
           if (tag !== 586) {
@@ -1714,6 +1880,8 @@ function createBaseRedisUnit(): RedisUnit {
     isLarge: undefined,
     shard: undefined,
     searchDefaults: undefined,
+    hasPlaceholder: undefined,
+    endsPlaceholder: undefined,
   };
 }
 
@@ -1790,6 +1958,12 @@ export const RedisUnit = {
     }
     if (message.searchDefaults !== undefined) {
       SearchDefaults.encode(message.searchDefaults, writer.uint32(562).fork()).ldelim();
+    }
+    if (message.hasPlaceholder !== undefined) {
+      writer.uint32(568).bool(message.hasPlaceholder);
+    }
+    if (message.endsPlaceholder !== undefined) {
+      writer.uint32(576).bool(message.endsPlaceholder);
     }
     return writer;
   },
@@ -1971,6 +2145,20 @@ export const RedisUnit = {
           }
 
           message.searchDefaults = SearchDefaults.decode(reader, reader.uint32(), message.searchDefaults);
+          continue;
+        case 71:
+          if (tag !== 568) {
+            break;
+          }
+
+          message.hasPlaceholder = reader.bool();
+          continue;
+        case 72:
+          if (tag !== 576) {
+            break;
+          }
+
+          message.endsPlaceholder = reader.bool();
           continue;
       }
       reader.skip(tag);

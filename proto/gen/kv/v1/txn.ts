@@ -287,7 +287,7 @@ export interface NotDone {
   isLarge?:
     | boolean
     | undefined;
-  /** A long command has one of its keys, so it may have to wait as long. */
+  /** A long command or a placeholder has one of its keys, so it may have to wait as long. */
   isBehindLong?:
     | boolean
     | undefined;

@@ -1,0 +1,101 @@
+/** The writes of a closed connection run, and keep their place ahead of later writes to their keys. */
+
+import { assert, assertEquals } from "@std/assert";
+import type { Placement } from "../../../core/frontend/flow/hang_guard.ts";
+import { Upstream } from "../../../core/router/upstream.ts";
+import { Connection } from "../router/world.ts";
+import { leave, scene } from "./scene.ts";
+
+/** A cluster with slow commits, in which a large MULTI has the list `{a}held` for seconds. */
+async function behindMulti(placement: Placement, msn = 1) {
+  const base = await scene(placement, { config: { msn, largeRows: 8 } });
+  const { connect, stage, stage: { cluster: { network, nodes } } } = base;
+  for (const a of nodes) for (const b of nodes) if (a !== b) network.slow(a.name, b.name, 150);
+  const sets = Array.from({ length: 200 }, (_, i) => `set {a}fill${i} 1`);
+  const long = connect("multi", "rpush {a}held multi", ...sets, "exec");
+  await stage.pass(700);
+  const listsAtEnd = async () => {
+    await stage.pass(2000);
+    await base.outcome();
+    assert((await long.ask()).endsWith("+OK"));
+    return await base.call("lrange {a}held 0 -1; lrange q 0 -1");
+  };
+  return { ...base, long, listsAtEnd };
+}
+
+for (const placement of ["standalone", "node"] as const) {
+  Deno.test(`placeholder: writes behind a large MULTI run in their order, at a ${placement} front end`, async () => {
+    const { connect, listsAtEnd, long, stage } = await behindMulti(placement);
+    const patient = connect("rpush {a}held patient");
+    await stage.pass(400);
+    assert(!(await long.ask()).includes("*201"), "the MULTI still runs");
+    leave(patient);
+    for (const element of ["a", "b", "c"]) {
+      leave(connect(`rpush {a}held ${element}`));
+      await stage.pass(10);
+    }
+    connect("rpush {a}held later");
+    assertEquals(await listsAtEnd(), "multi patient a b c later; ");
+  });
+}
+
+const PIPELINES = {
+  "a command": ["rpush q old"],
+  "a transaction that has not begun": ["select 0", "multi", "rpush q old", "exec"],
+  "a script": [`eval "redis.call('rpush', KEYS[1], 'old')" 1 q`],
+};
+
+for (const [name, rest] of Object.entries(PIPELINES)) {
+  Deno.test(`placeholder: no later write overtakes ${name} behind a waiting write`, async () => {
+    const { connect, listsAtEnd, newRouter, stage } = await behindMulti("proxy");
+    const gone = connect("rpush {a}held old", ...rest);
+    await stage.pass(100);
+    leave(gone);
+    await stage.pass(20);
+    const other = new Connection(newRouter({ timeoutMs: 60_000 }));
+    void other.send("rpush q new");
+    assertEquals(await listsAtEnd(), "multi old; old new");
+  });
+}
+
+Deno.test("placeholder: a later write does not pass in the batch of an older one", async () => {
+  const { connect, listsAtEnd, newRouter, stage } = await behindMulti("proxy");
+  const router = newRouter({ timeoutMs: 60_000 });
+  void new Connection(router).send("set {a}fill0 older");
+  await stage.pass(100);
+  leave(connect("rpush {a}held old", "rpush q old"));
+  await stage.pass(20);
+  void new Connection(router).send("rpush q new");
+  assertEquals(await listsAtEnd(), "multi old; old new");
+});
+
+Deno.test("placeholder: a pipeline keeps its place in several slots", async () => {
+  const { connect, listsAtEnd, stage } = await behindMulti("proxy", 13);
+  assert(stage.cluster.slotOf("q") !== stage.cluster.slotOf("{a}held"));
+  leave(connect("rpush {a}held old", "rpush q old"));
+  await stage.pass(50);
+  connect("rpush q new");
+  assertEquals(await listsAtEnd(), "multi old; old new");
+});
+
+Deno.test("placeholder: a blocked command still ends with its connection", async () => {
+  const { connect, listsAtEnd } = await behindMulti("proxy");
+  leave(connect("rpush {a}held old", "blpop q 0", "rpush q behind"));
+  connect("rpush {a}held new", "rpush q job");
+  assertEquals(await listsAtEnd(), "multi old new; job");
+});
+
+Deno.test("placeholder: a front end that falls silent frees the keys, and its writes never run", async () => {
+  const { connect, listsAtEnd, newRouter, stage } = await behindMulti("proxy");
+  leave(connect("rpush {a}held old", "rpush q old"));
+  await stage.pass(50);
+  // From here on, no renewal and no end of the placeholder reaches the owner.
+  const { request } = Upstream.prototype;
+  using stack = new DisposableStack();
+  stack.defer(() => Upstream.prototype.request = request);
+  Upstream.prototype.request = function (body, ...rest) {
+    return body.$case === "placeholder" ? 0 : request.call(this, body, ...rest);
+  };
+  void new Connection(newRouter({ timeoutMs: 60_000 })).send("rpush q new");
+  assertEquals(await listsAtEnd(), "multi; new");
+});
