@@ -1,6 +1,6 @@
 /** Compares what a cluster ("here") and another side ("there") have beside their keys: function libraries and search indexes. */
 
-import { madePermanent, presentIndexes, supportedIndexes, withoutHints } from "./indexes.ts";
+import { presentIndexes, supportedIndexes, withoutHints } from "./indexes.ts";
 import type { Source } from "./source.ts";
 import type { Client } from "../client/api.ts";
 import { CATALOG_KEY, type LibraryInfo } from "../keyspace/redis/scripting/libraries.ts";
@@ -23,7 +23,7 @@ export async function otherDefinitions(client: Client, source: Source): Promise<
   const indexes = new Map(
     source.indexes?.().map((
       index,
-    ) => [index.words[0]!, supportedIndexes([index], () => {}).map(madePermanent).map(withoutHints)[0]?.id]),
+    ) => [index.words[0]!, supportedIndexes([index], () => {}).map(withoutHints)[0]?.id]),
   );
   return [
     ...await differences("function library", () => librariesIn(client), libraries),
@@ -44,7 +44,7 @@ async function librariesIn(client: Client): Promise<Definitions> {
 
 async function indexesIn(client: Client): Promise<Definitions> {
   return new Map(
-    (await presentIndexes(client)).map(madePermanent).map(withoutHints).map(({ name, id }) => [name, id]),
+    (await presentIndexes(client)).map(withoutHints).map(({ name, id }) => [name, id]),
   );
 }
 

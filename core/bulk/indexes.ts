@@ -15,6 +15,9 @@ import { readBinary } from "../platform/bytes.ts";
 import { excerpt } from "../platform/text.ts";
 import { createWords, definingCalls, parseStored, reportedTuning } from "../keyspace/search/engine.ts";
 
+/** What every index has that FT.CREATE makes. A stored one of 0.9, or one of a Redis, may differ. */
+const AS_CREATED = { temporarySeconds: undefined, isFilterLenient: false };
+
 /** Whether this row of `Space.System` has the definitions of the search indexes. */
 export function isIndexesRow({ key }: Pick<Entry, "key">): boolean {
   return readBinary(key) === INDEXES_KEY;
@@ -26,11 +29,18 @@ export function savedIndexes(rows: readonly Pick<Entry, "key" | "value">[]): Cat
   return decodeCatalog(row === undefined ? "" : readBinary(row.value));
 }
 
-/** The indexes that kv can create, in the form that it stores. Each other one gets a warning. */
+/**
+ * The indexes that kv can create, in the form in which FT.CREATE stores them. Each other one gets a warning, and so does
+ * one that loses the option TEMPORARY.
+ */
 export function supportedIndexes(indexes: readonly StoredIndex[], warn: (text: string) => void): Catalog {
   return indexes.flatMap(({ words, aliases }) => {
     try {
-      return new CatalogEntry(createWords(parseStored(words)), aliases);
+      const definition = parseStored(words);
+      if (definition.temporarySeconds !== undefined) {
+        warn(`the search index ${excerpt(words[0]!)} is copied without TEMPORARY: give its documents a TTL`);
+      }
+      return new CatalogEntry(createWords({ ...definition, ...AS_CREATED }), aliases);
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
       warn(`the search index ${excerpt(words[0]!)} is left out: ${error.message}`);
@@ -46,7 +56,7 @@ export function madePermanent(index: CatalogEntry): CatalogEntry {
 }
 
 /**
- * Returns the index without what changes nothing, for comparisons. Not every source keeps hints, the order of stop words
+ * Returns the index without what a copy does not keep, for comparisons. Not every source keeps hints, the order of stop words
  * or all tuning of a vector field, and FT.INFO adds defaults.
  */
 export function withoutHints(index: CatalogEntry): CatalogEntry {
@@ -57,7 +67,10 @@ export function withoutHints(index: CatalogEntry): CatalogEntry {
     vector: vector && { ...vector, tuning: reportedTuning(vector) },
   }));
   const stopWords = definition.stopWords && [...new Set(definition.stopWords)].sort();
-  return new CatalogEntry(createWords({ ...definition, fields, stopWords, hints: [] }), index.aliases);
+  return new CatalogEntry(
+    createWords({ ...definition, ...AS_CREATED, fields, stopWords, hints: [] }),
+    index.aliases,
+  );
 }
 
 /** The calls that create the index and its aliases. A definition that kv cannot read goes as it is, for the target to judge. */

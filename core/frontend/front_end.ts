@@ -6,6 +6,7 @@ import { ALL_COMMANDS } from "./catalog.ts";
 import { ClientEviction } from "./flow/client_eviction.ts";
 import type { Account } from "./command.ts";
 import { shortfalls, withParameters } from "./config/limits.ts";
+import { typeDefaultsOf } from "./config/type_defaults.ts";
 import { ParameterStore } from "./config/store.ts";
 import { Connection } from "./connection.ts";
 import { Observer } from "./diagnosis/observer.ts";
@@ -99,6 +100,7 @@ export class FrontEnd implements Server {
   readonly totals = { requestBytes: 0, unreadBytes: 0 };
   readonly parameters: ParameterStore;
   limits: Limits;
+  typeDefaults: Server["typeDefaults"];
   /**
    * The limits that this process has by itself, before Redis parameters such as `client-query-buffer-limit` change
    * them.
@@ -144,6 +146,7 @@ export class FrontEnd implements Server {
       : { unauthenticatedWords: DISCOVERY_WORDS_MAX };
     this.#ownLimits = { ...limitsFor(world.memoryGuard), ...ofSentinel, ...world.limits };
     this.limits = withParameters(this.#ownLimits, this.parameters);
+    this.typeDefaults = typeDefaultsOf(this.parameters);
     this.trackingBudget = new TrackingBudget(this.limits.trackedKeys, this.limits.trackedBytes, world);
     if (this.hasOtherFrontEnds) {
       this.#lastId = CLIENT_IDS.each * Math.floor(world.random.number() * CLIENT_IDS.ranges);
@@ -257,6 +260,7 @@ export class FrontEnd implements Server {
   #configure(changes: Partial<Conf>): void {
     for (const warning of shortfalls(this.#ownLimits, changes)) this.world.log("warn", warning, {});
     this.limits = withParameters(this.#ownLimits, this.parameters);
+    this.typeDefaults = typeDefaultsOf(this.parameters);
     this.shared(Observer).configure(this.parameters);
     this.trackingBudget.keysMax = this.limits.trackedKeys;
     this.trackingBudget.enforce();

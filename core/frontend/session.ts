@@ -35,6 +35,7 @@ import type {
   RedisUnit,
   Renames,
   SearchDefaults,
+  TypeDefaults,
 } from "../../proto/gen/kv/v1/redis.ts";
 import type { User } from "../../proto/gen/kv/v1/ring.ts";
 import type { Texts } from "./scripts/texts.ts";
@@ -142,6 +143,8 @@ export interface Server {
   readonly parameters: ParameterStore;
   /** The limits in force, which change with the parameters. */
   readonly limits: Limits;
+  /** What the parameters give new filters and streams, or undefined for the defaults. */
+  readonly typeDefaults: TypeDefaults | undefined;
   readonly accounts: Accounts;
   /**
    * The same object as `accounts` while the server loads, and undefined afterwards. No session has a lane during the
@@ -569,6 +572,7 @@ export class ClientSession implements CommandContext {
     const unit = newUnit(calls, this.db, this.protocol);
     const { bulkBytes } = this.server.limits;
     unit.shard = this.shard;
+    unit.typeDefaults = this.server.typeDefaults;
     if (this.isNoTouch) unit.isNoTouch = true;
     if (bulkBytes !== STRING_BYTES_MAX) unit.stringBytesMax = bulkBytes;
     return unit;

@@ -123,10 +123,10 @@ export interface Databases {
   refusalOfAll(kind: "read" | "write"): string | undefined;
   /** Counts the database's keys, whoever may read them. It includes expired keys that are not deleted yet. */
   count(db: number): number;
-  /** Lists the databases that have keys, out of the given one or out of all. */
-  filled(which: number | "all"): number[];
-  /** Deletes all keys. It calls `remove` for those that must be deleted one by one, which may be all. */
-  clear(db: number, remove: (key: string) => void): void;
+  /** Lists the databases that have keys, out of the given one or out of all. With `slot`, only its keys count. */
+  filled(which: number | "all", slot?: number): number[];
+  /** Deletes all keys, or those of one slot. It calls `remove` for those that must be deleted one by one, which may be all. */
+  clear(db: number, remove: (key: string) => void, slot?: number): void;
   keys(db: number, prefix: string): readonly string[];
   /**
    * Lists some of a database's keys in one slot, as a step of SCAN. It examines about `count` keys, starting at the
@@ -190,6 +190,8 @@ export interface Context {
    * every `ClockReading.earliestMs` is 0.
    */
   readonly following?: Following | undefined;
+  /** The level of the cluster's ring. It is undefined outside a cluster, and for a read that needs no batch. */
+  readonly ringLevel?: number | undefined;
   /** Unix time at the start of the run. It is for stream IDs and idle times; TTLs use the slot's clock instead. */
   readonly nowMs: number;
   /**

@@ -17,6 +17,8 @@ export interface FlushRecord {
   readonly atMs: number;
   /** The command that flushed, such as `FLUSHALL` or `FLUSHDB 3`. */
   readonly command: string;
+  /** The shard with which the flush began, if it was sent to a shard port. */
+  readonly shard?: number | undefined;
 }
 
 /** Whether this is the flush record's row. The key is a binary string. */
@@ -25,8 +27,8 @@ export function isFlushRecord(space: number, key: string): boolean {
 }
 
 /** Encodes a flush record as the value of its row. */
-export function encodeFlushRecord({ count, atMs, command }: FlushRecord): Uint8Array {
-  return bytesFromBinary(JSON.stringify({ count, atMs, command }));
+export function encodeFlushRecord({ count, atMs, command, shard }: FlushRecord): Uint8Array {
+  return bytesFromBinary(JSON.stringify({ count, atMs, command, shard }));
 }
 
 /** The inverse of {@link encodeFlushRecord}. */

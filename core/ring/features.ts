@@ -37,3 +37,8 @@ export function allServersLogIn({ level }: { readonly level: number }): boolean 
 export function hasPlaceholders({ level }: { readonly level: number }): boolean {
   return level >= 10;
 }
+
+/** Whether the FILTER of a new search index follows Redis. A server of 0.9 could not read such a definition. */
+export function hasStrictFilters({ level }: { readonly level: number }): boolean {
+  return level >= 10;
+}

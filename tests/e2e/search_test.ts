@@ -8,10 +8,8 @@ import { stagedPrimary } from "./redis/staged_primary.ts";
 import { snapshotWithIndex } from "./search/snapshot.ts";
 
 const BOOK = "HSET book:1 genre travel year 2004";
-const OPTIONS =
-  "FILTER !exists(@draft) LANGUAGE german LANGUAGE_FIELD __language NOFREQS NOFIELDS NOOFFSETS TEMPORARY 1";
-const OPTIONS_IN_INFO =
-  /NOFREQS .NOFIELDS .NOOFFSETS .NOHL .*filter .!exists.@draft. .*german .*__language .*temporary_seconds :1$/;
+const OPTIONS = "FILTER !exists(@draft) LANGUAGE german LANGUAGE_FIELD __language NOFREQS NOFIELDS NOOFFSETS";
+const OPTIONS_IN_INFO = /NOFREQS .NOFIELDS .NOOFFSETS .NOHL .*filter .!exists.@draft. .*german .*__language /;
 const SEARCH = "FT.SEARCH books @genre:{travel} NOCONTENT";
 const BY_ALIAS = SEARCH.replace("books", "shelf");
 const FOUND = "*2 :1 $6 book:1";
@@ -115,10 +113,6 @@ Deno.test("search indexes in a server and its tools", async (t) => {
     await target.server.replies("FT._LIST", /^\*2 \+books \+second$/);
     assertEquals(await target.server.ask(SEARCH), FOUND);
     await target.server.ask("REPLICAOF NO ONE");
-  });
-
-  await t.step("the log says that TEMPORARY has no effect", () => {
-    assertMatch(source.server.process.err, /TEMPORARY has no effect.*books/);
   });
 
   await t.step("the console lists the indexes, and runs a query", async () => {

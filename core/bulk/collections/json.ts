@@ -11,7 +11,7 @@ import {
   type Section,
   SECTIONS,
 } from "../../keyspace/transit/parts.ts";
-import { WINDOW_MAX } from "../../keyspace/redis/streams/producers.ts";
+import { WINDOW_MAX } from "../../keyspace/serial/window.ts";
 import { bytesField, FieldError, type Fields, integerField, objectOf } from "../json.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import type { Clock } from "../../platform/ports.ts";

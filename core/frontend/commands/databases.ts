@@ -77,7 +77,7 @@ export async function forEachPage(
 }
 
 /** Asks the owners for the sizes of the databases, and returns them indexed by database. */
-async function sizes(
+export async function sizes(
   context: CommandContext,
   request: Omit<SizesRequest, "slots">,
   timeoutMs = timeoutOf(context),

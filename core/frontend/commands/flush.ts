@@ -1,10 +1,11 @@
 /** FLUSHDB and FLUSHALL outside a script. An owner runs them as any unit; this is what comes before and after. */
 
-import { timeoutOf } from "./databases.ts";
+import { sizes, timeoutOf } from "./databases.ts";
 import type { CommandContext } from "../command.ts";
 import { completed } from "../eager.ts";
 import { type ClientSession, Encoded, type SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/protocol/args.ts";
+import { encodeReply, OK } from "../../keyspace/protocol/reply.ts";
 import { checkFlushMode, DATABASE_SPECS } from "../../keyspace/redis/databases.ts";
 import { KvError, messageOf, readOnlyError } from "../../platform/errors.ts";
 import { sealedError, sealOf } from "../../ring/seal.ts";
@@ -19,10 +20,9 @@ import type { Completion } from "../../../proto/gen/kv/v1/redis.ts";
  */
 export async function prepareFlush(context: CommandContext, db: number | undefined): Promise<boolean> {
   const { client } = context.account;
-  const timeoutMs = timeoutOf(context);
   try {
-    const sizes = await client.databases.sizes({ estimate: true, flush: true, db }, { timeoutMs });
-    if (sizes.some(({ keys }, each) => keys > 0 && each === (db ?? each))) {
+    const found = await sizes(context, { estimate: true, flush: true, db });
+    if (found.some(({ keys }, each) => keys > 0 && each === (db ?? each))) {
       await client.admin.markBeforeFlush();
     }
     return true;
@@ -33,11 +33,12 @@ export async function prepareFlush(context: CommandContext, db: number | undefin
 }
 
 /**
- * Flushes one database, or all if `db` is undefined. The reply waits until all slots have the flush, so that INFO shows
+ * Flushes one database, or all if `db` is undefined. The reply waits until the slots that it covers have the flush, so that INFO shows
  * it. Without ASYNC it also waits until the memory is free.
  */
 async function flush(session: ClientSession, args: Args, db: number | undefined): Promise<Encoded> {
   checkFlushMode(args);
+  if (session.formerPort?.isVacant) return new Encoded(encodeReply(OK, session.protocol));
   const { client } = session.account;
   const timeoutMs = timeoutOf(session);
   const ring = await client.ring({ timeoutMs });
@@ -50,7 +51,7 @@ async function flush(session: ClientSession, args: Args, db: number | undefined)
   const { replies } = await completed<Completion>((done) => session.link.run(session.unitOf([args]), done));
   if (isPrepared) {
     const awaitsSweep = args[1]?.toLowerCase() !== "async";
-    await client.databases.sizes({ estimate: false, flush: awaitsSweep, db }, { timeoutMs }).catch((error) =>
+    await sizes(session, { estimate: false, flush: awaitsSweep, db }).catch((error) =>
       session.world.log("warn", "a flush has committed, but its memory may not be free yet", {
         error: messageOf(error),
       })

@@ -13,10 +13,12 @@ import {
   FILE_MODE,
   HOST,
   integer,
+  LOCALE,
   OFF,
   ofSetting,
   PERCENTILES,
   port,
+  probability,
   RENAMES,
   SAVE_POINTS,
   size,
@@ -29,6 +31,12 @@ import {
   ZONE,
 } from "./values.ts";
 import { LIMITS, SLOW_ENTRIES_MAX } from "../limits.ts";
+import {
+  BLOOM_CAPACITY_MAX,
+  BLOOM_EXPANSION_MAX,
+  TYPE_DEFAULTS,
+} from "../../keyspace/redis/type_defaults.ts";
+import { WINDOW_MAX } from "../../keyspace/serial/window.ts";
 import { SETTINGS } from "../../platform/settings.ts";
 import { DATABASES_MAX, LOW_DATABASES } from "../../platform/spaces.ts";
 import { NO_MAXMEMORY, POLICIES } from "../../ring/maxmemory.ts";
@@ -48,13 +56,13 @@ export type Scope =
    * kv always behaves in one way, whatever is set. CONFIG GET shows that behaviour, which is {@link Parameter.fact}.
    */
   | "fixed"
-  /** The parameter tunes a part of Redis that kv does not have. Nothing that bounds or protects belongs here. */
+  /** The parameter tunes a part of Redis that kv does not have. Nothing that bounds, protects or decides a result belongs here. */
   | "no-effect"
   /**
    * kv lacks the parameter's feature, and starts with a warning, unless `core/host/server/safeguards.ts` finds a risk.
    */
   | "ignored"
-  /** kv lacks the parameter's feature, and does not start, since data or access would be at risk. */
+  /** kv lacks the parameter's feature, and does not start, since data, access or a result would be at risk. */
   | "refused";
 
 /** The description of one of Redis' parameters. */
@@ -74,7 +82,6 @@ export interface Parameter<T = unknown> {
 
 const MIB = 2 ** 20;
 const USE_TASKSET = "start kv with taskset";
-const RESERVE_FILTERS = "create such filters with BF.RESERVE";
 
 /** All parameters, by name. The defaults are those of Redis, unless another value describes kv better. */
 export const PARAMETERS = {
@@ -164,14 +171,29 @@ export const PARAMETERS = {
     scope: "start",
     caveat: (count: number) => count > DATABASES_MAX ? `kv has at most ${DATABASES_MAX}` : undefined,
   },
-  "locale-collate": { value: anything(), scope: "ignored" },
+  "locale-collate": {
+    value: LOCALE,
+    scope: "refused",
+    advice: "SORT ALPHA and Lua compare bytes in kv. Remove the directive, and sort in the application",
+  },
   "import-mode": { value: anything("no"), scope: "refused", advice: "keys always expire in kv" },
   "loadmodule": { value: MODULE_FILES, scope: "start", isUnlisted: true, caveat: moduleArgumentsCaveat },
   // Redis has no such parameter. It stands for the setting `searchApproximate`.
   "search-approximate": { value: yesOrNo("no"), scope: "start" },
-  "bf-error-rate": { value: anything("0.01"), scope: "ignored", advice: RESERVE_FILTERS },
-  "bf-initial-size": { value: anything("100"), scope: "ignored", advice: RESERVE_FILTERS },
-  "bf-expansion-factor": { value: anything("2"), scope: "ignored", advice: RESERVE_FILTERS },
+  "bf-error-rate": { value: probability(TYPE_DEFAULTS.bloomErrorRate), scope: "front-end" },
+  "bf-initial-size": {
+    value: integer(TYPE_DEFAULTS.bloomCapacity, 1, BLOOM_CAPACITY_MAX),
+    scope: "front-end",
+  },
+  "bf-expansion-factor": {
+    value: integer(TYPE_DEFAULTS.bloomExpansion, 0, BLOOM_EXPANSION_MAX),
+    scope: "front-end",
+  },
+  "stream-idmp-duration": {
+    value: integer(TYPE_DEFAULTS.idmpSeconds, 1, WINDOW_MAX.seconds),
+    scope: "front-end",
+  },
+  "stream-idmp-maxsize": { value: integer(TYPE_DEFAULTS.idmpCount, 1, WINDOW_MAX.count), scope: "front-end" },
 
   // Files. `appendonly` only says which of Redis' files counts, and whether the log's name finds the store.
   "dir": { value: DIRECTORY, scope: "start" },
@@ -429,8 +451,6 @@ export const PARAMETERS = {
   "rdma-completion-vector": { value: anything("-1"), scope: "no-effect" },
   "rdma-rx-size": { value: anything("1048576"), scope: "no-effect" },
   "slot-migration-max-failover-repl-bytes": { value: size(0), scope: "no-effect" },
-  "stream-idmp-duration": { value: integer(100, 1, 86_400), scope: "no-effect" },
-  "stream-idmp-maxsize": { value: integer(100, 1, 10_000), scope: "no-effect" },
   "syslog-facility": { value: anything("local0"), scope: "no-effect" },
   "syslog-ident": { value: anything("redis"), scope: "no-effect" },
   "tls-session-cache-size": { value: integer(20_480), scope: "no-effect" },

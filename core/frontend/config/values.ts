@@ -66,6 +66,14 @@ export function integer(initial: number, min = 0, max = Infinity): Value<number>
   return { ...single(initial, form, read), complaint };
 }
 
+/** Describes a parameter that takes a probability, other than 0 and 1. */
+export function probability(initial: number): Value<number> {
+  return single(initial, "a number above 0 and below 1", (word) => {
+    const number = Number(word);
+    return number > 0 && number < 1 ? number : undefined;
+  });
+}
+
 /** Describes a parameter that takes a TCP port, or 0. */
 export function port(initial = 0): Value<number> {
   return integer(initial, 0, 65_535);
@@ -180,6 +188,12 @@ export const SOURCE = list<string>([], "a host and a port, or no one", (words) =
   if (OFF.test(words.join(" "))) return [];
   return words.length === 2 && sourceAddress(words[0]!, words[1]!) !== undefined ? words : undefined;
 });
+
+/** The value of `locale-collate`. The locales that order by bytes, as kv does, count as none. */
+export const LOCALE: Value<string> = {
+  ...anything(),
+  text: (name) => /^(C|POSIX|C\.UTF-?8)$/i.test(name) ? "" : name,
+};
 
 export const FILE_MODE = single(
   "0",

@@ -1,7 +1,7 @@
 /** Reads the directives of a redis.conf by the table of parameters, and says what kv does not do of them. */
 
 import { COMMAND_LINE, type Directive } from "./syntax.ts";
-import { dialectArgumentOf } from "../../frontend/config/module_files.ts";
+import { parametersOfModule, unmetModuleArguments } from "../../frontend/config/module_files.ts";
 import { splitWords } from "../../frontend/config/values.ts";
 import {
   type Conf,
@@ -42,10 +42,9 @@ export interface ReadConf {
 
 /** Adds the directives that arguments of `loadmodule` stand for. They come first, so that a real directive overrides them. */
 export function withModuleArguments(directives: readonly Directive[]): Directive[] {
-  const implied = directives.flatMap((directive) => {
-    const dialect = directive.name === "loadmodule" ? dialectArgumentOf(directive.values) : undefined;
-    return dialect === undefined ? [] : { ...directive, name: "search-default-dialect", values: [dialect] };
-  });
+  const implied = directives.filter(({ name }) => name === "loadmodule").flatMap((directive) =>
+    parametersOfModule(directive.values).map(([name, value]) => ({ ...directive, name, values: [value] }))
+  );
   return [...implied, ...directives];
 }
 
@@ -91,6 +90,11 @@ export function confOf(written: readonly Directive[], flags: readonly string[] =
       continue;
     }
     const { scope, value: kind, advice } = parameterOf(name);
+    for (const argument of name === "loadmodule" ? unmetModuleArguments(values) : []) {
+      problems.push(
+        `${place}: kv cannot honour the argument ${argument}, which changes what searches return. Remove it`,
+      );
+    }
     if (scope === "refused" && (values.length === 0 || isUnmet(name, values.join(" ")))) {
       problems.push(`${place}: kv cannot honour ${spelling}: ${advice}`);
     } else if (invalid.has(directive)) {

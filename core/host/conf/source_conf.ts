@@ -22,11 +22,10 @@ export function sourceConfIn(path: string | undefined): SourceConf {
 export function sourceConfOf(conf: Conf): SourceConf {
   const parameters = (["bf-error-rate", "bf-initial-size", "bf-expansion-factor"] as const).map((
     name,
-  ) => [name, conf[name]]);
-  const modules = conf.loadmodule.map((words) => ["loadmodule", ...words]);
+  ) => [name, String(conf[name])]);
   return {
     renames: renamesOf(conf["rename-command"]),
-    bloomDefaults: bloomDefaultsIn([...parameters, ...modules]),
+    bloomDefaults: bloomDefaultsIn(parameters),
   };
 }
 

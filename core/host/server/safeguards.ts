@@ -1,5 +1,5 @@
 /**
- * The directives that protect something, and that kv lacks. Whether one is unmet depends on the other directives and on
+ * The directives that protect something or decide a result, and that kv lacks. Whether one is unmet depends on the other directives and on
  * the flags: a list of ciphers asks for nothing if there is no TLS port.
  */
 
@@ -17,8 +17,8 @@ export interface UnmetSafeguard {
 type Setup = Pick<Plan, "conf" | "config" | "typed">;
 
 /**
- * A check for each security directive of Redis that kv lacks. It returns why this server cannot give the protection
- * that the directive asks for, or undefined if nothing is lost.
+ * A check for each such directive of Redis that kv lacks. It returns why this server cannot give what the directive
+ * asks for, or undefined if nothing is lost.
  */
 const CHECKS: { readonly [Name in ParameterName]?: (setup: Setup) => string | undefined } = {
   "tls-cluster": whyPeersAreUnencrypted,
@@ -32,13 +32,31 @@ const CHECKS: { readonly [Name in ParameterName]?: (setup: Setup) => string | un
       : undefined,
   "socket-mark-id": () =>
     "kv marks no packets. Let the firewall match its user or cgroup, and remove the directive",
+  "replica-read-only": ({ conf }) =>
+    conf.replicaof.length > 0
+      ? "kv refuses writes while it follows a Redis. Remove the directive, and write to the source"
+      : undefined,
+  "replica-ignore-maxmemory": ({ conf }) =>
+    conf.replicaof.length > 0 && conf.maxmemory > 0
+      ? "kv evicts nothing while it follows a Redis. Remove the directive, and set maxmemory at the source"
+      : undefined,
+  "min-replicas-max-lag": ({ conf }) =>
+    conf["min-replicas-to-write"] > 0
+      ? "in kv, 0 does not turn min-replicas-to-write off. Remove both directives"
+      : undefined,
+};
+
+/** The values that ask for something, of the directives that kv meets in part. */
+const PARTLY_MET: { readonly [Name in ParameterName]?: unknown } = {
+  "tls-replication": "yes",
+  "tls-cluster": "yes",
+  "min-replicas-max-lag": 0,
 };
 
 export function unmetSafeguards(setup: Setup): UnmetSafeguard[] {
   return (Object.keys(CHECKS) as ParameterName[]).flatMap((name) => {
     const value = setup.conf[name];
-    const isPartlyMet = name === "tls-replication" || name === "tls-cluster";
-    const isAsked = isPartlyMet ? value === "yes" : isUnmet(name, value);
+    const isAsked = name in PARTLY_MET ? value === PARTLY_MET[name] : isUnmet(name, value);
     const why = isAsked ? CHECKS[name]?.(setup) : undefined;
     return why === undefined ? [] : [{ name, why }];
   });

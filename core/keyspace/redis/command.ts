@@ -10,7 +10,7 @@ import type { RangeReply } from "./range_reply.ts";
 import type { Protocol, Reply } from "../protocol/reply.ts";
 import type { Trace } from "./trace.ts";
 import type { Args } from "../protocol/args.ts";
-import type { Relayed, Renames, SearchDefaults } from "../../../proto/gen/kv/v1/redis.ts";
+import type { Relayed, Renames, SearchDefaults, TypeDefaults } from "../../../proto/gen/kv/v1/redis.ts";
 
 /** A context, with the state of the connection that sent the command. */
 export interface Session extends Context {
@@ -33,6 +33,8 @@ export interface Session extends Context {
   shard: number | undefined;
   /** The front end's settings for searches, or undefined if they are at their defaults. */
   searchDefaults: SearchDefaults | undefined;
+  /** The front end's settings for new filters and streams, or undefined if they are at their defaults. */
+  typeDefaults: TypeDefaults | undefined;
   /**
    * The commands that the configuration has renamed or turned off, if any. Scripts must call them by their new names.
    */

@@ -21,6 +21,11 @@ import { distinct } from "../../platform/text_map.ts";
 
 /** RANDOMKEY chooses among about this many neighbouring keys. */
 export const SAMPLE_KEYS = 16;
+/**
+ * A cluster client sends its flush to each shard. Those within this time are one flush to the archive, whose restore
+ * point must lie before the first of them.
+ */
+const ALL_SHARDS_MS = 60_000;
 
 const WHOLE = { isOnWholeDatabase: true, readsByPattern: () => true } as const;
 const READS = { ...WHOLE, flags: ["readonly"] } as const;
@@ -175,30 +180,37 @@ function noteFlush(session: Session, change: string): void {
   (session.trace ??= new Trace(false)).flushed(change);
 }
 
+/** FLUSHDB and FLUSHALL. At a shard port they empty only its shard, as at a master of Redis Cluster. */
 function flush(session: Session, args: Args, which: number | "all"): Reply {
   checkFlushMode(args);
   const databases = writableDatabases(session);
   const command = which === "all" ? "FLUSHALL" : `FLUSHDB ${which}`;
-  const filled = databases.filled(which);
+  const { first, count } = shownSlots(session, databases);
+  const shard = count === databases.slots ? undefined : first;
+  const filled = count === 0 ? [] : databases.filled(which, shard);
   for (const db of filled) {
     databases.clear(db, (key) => {
       if (discardPages(session, key, db) !== undefined) session.rows.write(db, key, undefined);
-    });
+    }, shard);
   }
-  // As in Redis, the indexes go with the keys of their database.
+  // As in Redis, the indexes go with the keys of their database. All shards share them, so they go with the last keys.
   const dropsIndexes = (which === "all" || which === 0) &&
-    session.rows.head(Space.System, INDEXES_KEY) !== undefined;
+    session.rows.head(Space.System, INDEXES_KEY) !== undefined &&
+    (shard === undefined || databases.count(0) === 0);
   if (dropsIndexes) session.rows.write(Space.System, INDEXES_KEY, undefined);
   // A flush of nothing would hide the one before it from the archive.
-  if (filled.length > 0) recordFlush(session, command);
+  if (filled.length > 0) recordFlush(session, command, shard);
   noteFlush(session, command);
   return OK;
 }
 
-function recordFlush({ rows, nowMs }: Session, command: string): void {
-  const last = rows.read(Space.System, FLUSH_KEY);
-  const count = (last === undefined ? 0 : decodeFlushRecord(last.value).count) + 1;
-  const value = encodeFlushRecord({ count, atMs: Math.floor(nowMs), command });
+/** Rewrites the flush record, unless this flush continues the recorded one at another shard. */
+function recordFlush({ rows, nowMs }: Session, command: string, shard: number | undefined): void {
+  const row = rows.read(Space.System, FLUSH_KEY);
+  const last = row && decodeFlushRecord(row.value);
+  const isOtherShard = shard !== undefined && last?.shard !== undefined && last.shard !== shard;
+  if (isOtherShard && last.command === command && nowMs - last.atMs < ALL_SHARDS_MS) return;
+  const value = encodeFlushRecord({ count: (last?.count ?? 0) + 1, atMs: Math.floor(nowMs), command, shard });
   rows.write(Space.System, FLUSH_KEY, { type: RowType.String, value, expiresAtMs: 0 });
 }
 

@@ -112,7 +112,7 @@ function* callsFor(
 
 /** Runs the calls without sending notifications. An error in one rolls all of them back. */
 function* runQuietly(session: Session, calls: readonly Args[]): Steps<void> {
-  const quiet: Session = { ...session, notify: () => {} };
+  const quiet: Session = { ...session, notify: () => {}, typeDefaults: undefined };
   try {
     for (const args of calls) {
       const result = session.commandNamed(args[0]!)!.run(quiet, args);

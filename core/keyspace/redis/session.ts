@@ -39,6 +39,7 @@ import {
 } from "../protocol/reply.ts";
 import { commandNamed } from "./table.ts";
 import { Trace } from "./trace.ts";
+import { areValidDefaults } from "./type_defaults.ts";
 import { protocolOf } from "./unit.ts";
 import type { Completion, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
 
@@ -52,6 +53,7 @@ export function openSession(context: Context, db: number, protocol: Protocol): S
   const session: Session = {
     rows: context.rows,
     limits: context.limits,
+    ringLevel: context.ringLevel,
     nowMs: context.nowMs,
     nowUs: context.nowUs,
     random: context.random,
@@ -75,6 +77,7 @@ export function openSession(context: Context, db: number, protocol: Protocol): S
     stringBytesMax: STRING_BYTES_MAX,
     shard: undefined,
     searchDefaults: undefined,
+    typeDefaults: undefined,
     trace: undefined,
     commandNamed,
     call:
@@ -218,6 +221,10 @@ export function runUnit(
   session.renames = unit.renames;
   session.shard = unit.shard;
   session.searchDefaults = unit.searchDefaults;
+  session.typeDefaults = unit.typeDefaults;
+  if (unit.typeDefaults !== undefined && !areValidDefaults(unit.typeDefaults)) {
+    throw new Refusal("invalid", "the defaults for new filters and streams are out of range");
+  }
   session.isWoken = unit.awaited !== undefined;
   session.isReplay = unit.replay !== undefined;
   if (unit.replay !== undefined) session.jsonDialect = dialectNamed(unit.replay.jsonDialect);

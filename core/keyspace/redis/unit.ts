@@ -69,6 +69,7 @@ export function newUnit(calls: readonly Args[], db = 0, protocol: Protocol = 2):
     isLarge: undefined,
     shard: undefined,
     searchDefaults: undefined,
+    typeDefaults: undefined,
     hasPlaceholder: undefined,
     endsPlaceholder: undefined,
   };

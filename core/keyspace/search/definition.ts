@@ -52,6 +52,8 @@ const TUNING = {
 };
 /** The options of FT.CREATE that kv lacks and refuses, since ignoring them would change answers. */
 const LACKING_OPTIONS = new Set(["SCORE_FIELD", "PAYLOAD_FIELD", "SKIPINITIALSCAN", "INDEXALL"]);
+/** The word in a stored definition whose filter is not lenient. Clients cannot send it. */
+const STRICT_FILTER = "STRICT_FILTER";
 
 /** The shape of a field's vectors. */
 export interface VectorOptions {
@@ -95,6 +97,11 @@ export interface Definition {
   readonly stopWords: readonly string[] | undefined;
   /** The expression that a document must satisfy to be in the index, if there is one. */
   readonly filter: string | undefined;
+  /**
+   * Whether the filter admits more than in Redis, as in the indexes that 0.9 has stored: see `Place`. It means
+   * nothing without a filter.
+   */
+  readonly isFilterLenient: boolean;
   /** The language of the documents that name none, and of queries. */
   readonly language: Language;
   /** Where a document may name its own language: a field of a hash, or a JSON path. */
@@ -102,7 +109,7 @@ export interface Definition {
   readonly options: readonly typeof OPTIONS[number][];
   /** These are kept only to be reported and exported. Definitions that differ only in them count as equal. */
   readonly hints: readonly typeof HINTS[number][];
-  /** The value of TEMPORARY. It is kept only to be reported, since kv deletes nothing for being idle. */
+  /** The value of TEMPORARY, in an index that 0.9 has stored or a Redis has. kv deletes nothing for being idle. */
   readonly temporarySeconds: number | undefined;
   readonly fields: readonly Field[];
 }
@@ -158,6 +165,7 @@ function parseDefinition(words: SchemaWords): Definition {
     score: 1,
     stopWords: undefined,
     filter: undefined,
+    isFilterLenient: false,
     language: DEFAULT_LANGUAGE,
     languageField: undefined,
     options: [],
@@ -179,6 +187,7 @@ function parseDefinition(words: SchemaWords): Definition {
 
 /** Parses one of the options before SCHEMA, and returns what it changes in the definition. */
 function parseOption(words: Words, { options, hints }: Definition): Partial<Definition> {
+  const isStored = words instanceof StoredWords;
   const option = words.next().toUpperCase();
   switch (option) {
     case "ON":
@@ -192,12 +201,20 @@ function parseOption(words: Words, { options, hints }: Definition): Partial<Defi
     case "STOPWORDS":
       return { stopWords: [...new Set(words.list(option).map(folded))].sort() };
     case "FILTER":
-      return { filter: words.value(option) };
+      return {
+        filter: words.value(option),
+        isFilterLenient: isStored && !words.accept(STRICT_FILTER.toLowerCase()),
+      };
     case "LANGUAGE":
       return { language: parseLanguage(words.value(option)) };
     case "LANGUAGE_FIELD":
       return { languageField: words.value(option) };
     case "TEMPORARY":
+      if (!isStored) {
+        refuse(
+          "kv does not support TEMPORARY, since it drops no idle index; leave it out, and give the documents a TTL",
+        );
+      }
       return { temporarySeconds: Math.min(words.count(option), Number.MAX_SAFE_INTEGER) };
     case "NOFREQS":
     case "NOFIELDS":
@@ -311,7 +328,9 @@ export function createWords(definition: Definition): string[] {
 function optionWords(definition: Definition): string[] {
   const { filter, language, languageField, options, hints, temporarySeconds } = definition;
   const words: string[] = [...options, ...hints];
-  if (filter !== undefined) words.push("FILTER", filter);
+  if (filter !== undefined) {
+    words.push("FILTER", filter, ...definition.isFilterLenient ? [] : [STRICT_FILTER]);
+  }
   if (language !== DEFAULT_LANGUAGE) words.push("LANGUAGE", language);
   if (languageField !== undefined) words.push("LANGUAGE_FIELD", languageField);
   if (temporarySeconds !== undefined) words.push("TEMPORARY", String(temporarySeconds));
@@ -334,7 +353,9 @@ export function listedOptionsOf({ options, hints, fields }: Definition): string[
 export function definingCalls(definition: Definition): string[][] {
   const { name, on, fields } = definition;
   const stopWords = definition.stopWords?.map(unfolded);
-  const calls = [["ft.create", ...createWords({ ...definition, stopWords, fields: [] })]];
+  // Only the words of a lenient filter are all Redis' own.
+  const head = createWords({ ...definition, stopWords, isFilterLenient: true, fields: [] });
+  const calls = [["ft.create", ...head]];
   for (const [i, field] of fields.entries()) {
     if (i > 0 && isOptionOf(fields[i - 1]!, field.identifier, on)) {
       calls.push(["ft.alter", name, "SCHEMA", "ADD"]);

@@ -38,7 +38,11 @@ export class IndexFilter {
   private constructor(definition: Definition, text: string) {
     const columnNamed = (name: string) => columnOf(definition, [], name);
     const isNumericText = (name: string) => definition.on === "HASH" && columnNamed(name).isNumeric;
-    this.#expression = parseExpression(text, "index", isNumericText);
+    this.#expression = parseExpression(
+      text,
+      definition.isFilterLenient ? "lenient index" : "index",
+      isNumericText,
+    );
     // As in Redis, a filter gets the values of a hash as texts, whatever the schema says.
     this.#columns = this.#expression.properties.map((name) => ({ ...columnNamed(name), isNumeric: false }));
   }

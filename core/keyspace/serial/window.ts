@@ -12,6 +12,7 @@ export interface Window {
 }
 
 export const DEFAULT_WINDOW: Window = { seconds: 100, count: 100 };
+export const WINDOW_MAX: Window = { seconds: 86_400, count: 10_000 };
 
 /**
  * Returns the item for a deduplication window. The default window gets none, so that an ordinary stream suits any

@@ -379,9 +379,11 @@ export class RedisTarget implements Target, TargetReader, Disposable {
     }
     for (const index of created) {
       const title = `the search index ${excerpt(index.name)}`;
-      const copy = this.#isKv ? index : madePermanent(index);
+      const copy = madePermanent(index);
       if (copy !== index) {
-        this.warn(`${title} is copied without TEMPORARY, by which Redis would delete its documents`);
+        this.warn(
+          `${title} is copied without TEMPORARY, by which Redis would delete its documents, and which kv refuses`,
+        );
       }
       let refusal: RedisError | undefined;
       for (const args of creatingCalls(copy)) refusal ??= await call(args);

@@ -4,7 +4,8 @@ import type { BloomDefaults } from "../endpoint.ts";
 import type { RedisConnection } from "../redis/connection.ts";
 import { moduleAt } from "../../frontend/modules.ts";
 import { encodeShape, SHAPE_CURSOR } from "../../keyspace/bloom/shape.ts";
-import { DEFAULT_SETTINGS, parseReserve, shapeOf } from "../../keyspace/redis/bloom/settings.ts";
+import { TYPE_DEFAULTS } from "../../keyspace/redis/type_defaults.ts";
+import { parseReserve, shapeOf } from "../../keyspace/redis/bloom/settings.ts";
 import type { Args } from "../../keyspace/protocol/args.ts";
 
 /** The option of BF.INSERT for each parameter of Redis 8, and for each argument of the module in Redis Stack. */
@@ -53,9 +54,9 @@ export function insertCall(key: string, rest: Args, defaults: BloomDefaults): Ar
 
 /** Returns the call that creates the filter which this BF.RESERVE has created at the source. @throws CommandError */
 export function reserveCall(args: Args, defaults: BloomDefaults): Args {
-  const expansion = Number(defaults.EXPANSION ?? DEFAULT_SETTINGS.expansion);
+  const expansion = Number(defaults.EXPANSION ?? TYPE_DEFAULTS.bloomExpansion);
   const isTyped = args.slice(4).some((word) => word.toLowerCase() === "expansion");
-  if (args.length < 4 || isTyped || expansion === DEFAULT_SETTINGS.expansion) return args;
+  if (args.length < 4 || isTyped || expansion === TYPE_DEFAULTS.bloomExpansion) return args;
   // Even a filter that does not scale stores the default expansion, which no option of BF.RESERVE can give it.
   return [
     "bf.loadchunk",

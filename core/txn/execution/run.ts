@@ -564,6 +564,7 @@ export class Run implements RunHooks {
       rows: this.rows,
       limits: this.limits,
       following: this.following,
+      ringLevel: this.parts.ownership.ring?.level,
       nowMs,
       nowUs: () => this.parts.microseconds.of(this.#unit!, this.#context.nowMs),
       random: () => (this.drawn[this.#index] ??= [])[this.#draws++] ??= random.number(),

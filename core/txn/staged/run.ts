@@ -250,6 +250,7 @@ export class StagedRun {
       caller,
       isReadOnly: kind === "read",
       following: ring?.following,
+      ringLevel: ring?.level,
       mayBeBrief: pending.mayBeBrief,
       countsFrequencies: countsFrequencies((ring?.maxmemory ?? NO_MAXMEMORY).policy),
       config: { ...writeLimitsOf(this.parts), msn: config.msn, hash: config.hash },

@@ -29,8 +29,8 @@ interface Hooks {
 
 /** The access that a large unit's FLUSHDB or FLUSHALL needs to that unit's own uncommitted writes. */
 export interface FlushedWrites {
-  /** The keys of the database that the run has written, and not deleted. */
-  keysIn(db: number): string[];
+  /** The keys of the database in this slot that the run has written, and not deleted. */
+  keysIn(slot: number, db: number): string[];
   /**
    * Flushes the database in one slot by a floor, which hides its `storedKeys` stored keys. The run's writes so far go
    * before the floor.
@@ -44,8 +44,8 @@ export class LargeDatabases implements Databases {
   readonly #created: WrittenKeys[] = [];
   /** The number of stored keys by database and slot, once they are counted. */
   readonly #counts: (readonly number[])[] = [];
-  /** For each database, the net number of keys that the run has added or removed. */
-  readonly #changes = new Map<number, number>();
+  /** By database and slot, the net number of keys that the run has added or removed. */
+  readonly #changes = new Map<number, number[]>();
   /** For each slot, the first step of a scan of the given prefix, fetched ahead of need. */
   readonly #ahead = new Map<number, { readonly prefix: RowName; readonly step: Scanned }>();
   /**
@@ -67,8 +67,9 @@ export class LargeDatabases implements Databases {
     (this.#created[slot] ??= new WrittenKeys(this.run.spend)).add(name);
   }
 
-  changeCount(db: number, by: number): void {
-    this.#changes.set(db, (this.#changes.get(db) ?? 0) + by);
+  changeCount(slot: number, db: number, by: number): void {
+    const changes = this.#changes.get(db) ?? this.#changes.set(db, []).get(db)!;
+    changes[slot] = (changes[slot] ?? 0) + by;
   }
 
   refusalOfAll(kind: "read" | "write"): string | undefined {
@@ -76,7 +77,11 @@ export class LargeDatabases implements Databases {
   }
 
   count(db: number): number {
-    return this.#storedCounts(db).reduce((sum, count) => sum + count, this.#changes.get(db) ?? 0);
+    return this.#storedCounts(db).reduce((sum, _, slot) => sum + this.#countAt(slot, db), 0);
+  }
+
+  #countAt(slot: number, db: number): number {
+    return (this.#storedCounts(db)[slot] ?? 0) + (this.#changes.get(db)?.[slot] ?? 0);
   }
 
   #storedCounts(db: number): readonly number[] {
@@ -89,34 +94,39 @@ export class LargeDatabases implements Databases {
    * Returns the databases that have keys, among the one given or all. It takes the grants for all their keys together,
    * so that nobody else can write to them.
    */
-  filled(which: number | "all"): number[] {
+  filled(which: number | "all", slot?: number): number[] {
+    const hasKeys = (db: number) => (slot === undefined ? this.count(db) : this.#countAt(slot, db)) > 0;
     const named = which === "all" ? ALL_LOW_DATABASES : [which];
     const takesHigh = which === "all";
     const uncounted = named.filter((db) => this.#counts[db] === undefined);
     const starts = uncounted.map((db) => rowName(db, "")).concat(takesHigh ? [ALL_HIGH_DATABASES] : []);
-    if (starts.length === 0) return named.filter((db) => this.count(db) > 0);
+    if (starts.length === 0) return named.filter(hasKeys);
     const bySlot = this.stored.census(starts);
     const withKeys = bySlot.flatMap((counts) => [...counts.keys()]).concat([...this.#changes.keys()]);
     const high = takesHigh ? new Set(withKeys.filter(isHighDatabase)) : [];
     for (const db of [...uncounted, ...high]) {
       this.#counts[db] ??= bySlot.map((counts) => counts.get(db) ?? 0);
     }
-    return [...named, ...high].filter((db) => this.count(db) > 0);
+    return [...named, ...high].filter(hasKeys);
   }
 
   /**
-   * Flushes the database. The keys that the run has written itself are removed one by one, since it may have moved
+   * Flushes the database, in all slots or `only` in one. The keys that the run has written itself are removed one by one, since it may have moved
    * their pages to other keys.
    */
-  clear(db: number, remove: (key: string) => void): void {
-    for (const key of this.writes.keysIn(db)) remove(key);
-    for (const [slot, count] of this.#storedCounts(db).entries()) {
-      if (count > 0) this.writes.raiseFloor(slot, db, count);
+  clear(db: number, remove: (key: string) => void, only?: number): void {
+    const counts = [...this.#storedCounts(db)];
+    const slots = [...counts.keys()].filter((slot) => slot === (only ?? slot));
+    for (const key of slots.flatMap((slot) => this.writes.keysIn(slot, db))) remove(key);
+    const changes = this.#changes.get(db) ?? [];
+    for (const slot of slots) {
+      if (counts[slot]! > 0) this.writes.raiseFloor(slot, db, counts[slot]!);
+      this.stored.hide(slot, db);
+      counts[slot] = 0;
+      changes[slot] = 0;
     }
-    this.stored.hide(db);
     this.#ahead.clear();
-    this.#counts[db] = [];
-    this.#changes.delete(db);
+    this.#counts[db] = counts;
   }
 
   scan(db: number, prefix: string, slot: number, from: number, count: number): ScannedKeys {

@@ -192,6 +192,7 @@ export class Execution {
       rows,
       limits: { ...config, replyBytesMax: Math.min(REPLY_BYTES_MAX, memoryBytesMax) },
       following: this.task.following,
+      ringLevel: this.task.ringLevel,
       nowMs,
       random: randomFrom(seed),
       spend: this.spend,

@@ -136,7 +136,7 @@ class PooledWorker {
    * because it needs a grant for a whole database, and starting a thread would cost far more than such a run.
    */
   #run({ unit, source, ending }: Pick<Running, "unit" | "source" | "ending">, isBrief: boolean): void {
-    const { request, caller, config, isReadOnly, following, partRows, partBytes } = unit;
+    const { request, caller, config, isReadOnly, following, ringLevel, partRows, partBytes } = unit;
     const { clock, random, parse } = this.parts;
     assert(caller.isAdmin || caller instanceof UserRights, "a caller is an admin or a user");
     this.#drop();
@@ -144,6 +144,7 @@ class PooledWorker {
     const task: Task = {
       ...{ isReadOnly, partRows, partBytes, config },
       following,
+      ringLevel,
       requestBytes: request.reduce((sum, { length }) => sum + length, 0),
       user: caller instanceof UserRights ? caller.user : undefined,
       nowMs: Math.floor(clock.wallMs()),

@@ -16,6 +16,7 @@ export interface LargeUnit {
   /** Whether the unit only reads, and so has no effects but expiries. */
   readonly isReadOnly: boolean;
   readonly following?: Following | undefined;
+  readonly ringLevel?: number | undefined;
   /**
    * Whether the unit has looked at a whole database, as KEYS does. It may then be large only because it needs a grant
    * for all those keys, and be short enough to run without a thread.

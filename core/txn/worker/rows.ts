@@ -94,8 +94,8 @@ export class LargeRows extends UnitRows implements FlushedWrites {
     return this.#databases;
   }
 
-  keysIn(db: number): string[] {
-    const all = this.effects.values().flatMap(({ effects }) => effects.values()).toArray();
+  keysIn(slot: number, db: number): string[] {
+    const all = [...this.effects.get(slot)?.effects.values() ?? []];
     this.run.spend(all.length / 8);
     return all.filter(({ space, row }) => space === db && row !== undefined).map(({ key }) => key);
   }
@@ -243,7 +243,7 @@ export class LargeRows extends UnitRows implements FlushedWrites {
     const before = this.#set(slot, name, effect, stored);
     const existed = (before === undefined ? stored.type : before.row) !== undefined;
     if (before === undefined && !existed) this.#databases.created(slot, name);
-    this.#databases.changeCount(effect.space, Number(effect.row !== undefined) - Number(existed));
+    this.#databases.changeCount(slot, effect.space, Number(effect.row !== undefined) - Number(existed));
   }
 
   /** Stores an effect and accounts for its size. Returns the earlier effect on that row which it replaces, if any. */

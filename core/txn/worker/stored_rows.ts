@@ -91,8 +91,8 @@ export class StoredRows {
   readonly #swept: Map<RowName, number>[] = [];
   readonly #clocks: SlotClock[] = [];
   readonly #prefixes: Prefixes;
-  /** The databases that the run has flushed. They are locked in all slots. */
-  readonly #hidden = new Set<number>();
+  /** By slot, the databases that the run has flushed. They are locked in all slots. */
+  readonly #hidden: (Set<number> | undefined)[] = [];
   /** The number of declared keys that have been fetched so far. */
   #declaredAt = 0;
 
@@ -128,7 +128,7 @@ export class StoredRows {
   }
 
   #lookUp(slot: number, name: RowName, need: Need): CachedKey {
-    if (this.#hidden.has(spaceOfName(name))) return ABSENT;
+    if (this.#hidden[slot]?.has(spaceOfName(name))) return ABSENT;
     const keys = this.#keys;
     keys.noteKey();
     let key = this.#known(slot, name);
@@ -194,12 +194,15 @@ export class StoredRows {
 
   /** Locks the prefix, and scans one step from each of the cursors. */
   scan(prefix: RowName, cursors: readonly { slot: number; from: number }[], count: number): Scanned[] {
-    if (this.#hidden.has(spaceOfName(prefix))) return cursors.map(() => NOTHING_SCANNED);
+    const shown = cursors.filter(({ slot }) => !this.#hidden[slot]?.has(spaceOfName(prefix)));
+    if (shown.length === 0) return cursors.map(() => NOTHING_SCANNED);
     const locked = this.#prefixes.lockForScan(prefix);
     const values = this.#keys.hasRoomForValues;
-    return this.#fetchKeys(cursors.map(({ slot, from }) => (
+    const steps = this.#fetchKeys(shown.map(({ slot, from }) => (
       { slot, keys: [], prefix: locked, isScan: true, rows: [], scan: { prefix, from, count, values } }
     )));
+    const byCursor = new Map(shown.map((cursor, i) => [cursor, steps[i]!]));
+    return cursors.map((cursor) => byCursor.get(cursor) ?? NOTHING_SCANNED);
   }
 
   /**
@@ -215,9 +218,9 @@ export class StoredRows {
     return this.#fetch(asked).map(({ counts }) => counts!);
   }
 
-  /** Treats all stored keys of the database as absent from here on, because the run has flushed it. */
-  hide(db: number): void {
-    this.#hidden.add(db);
+  /** Treats all stored keys of the database in the slot as absent from here on, because the run has flushed them. */
+  hide(slot: number, db: number): void {
+    (this.#hidden[slot] ??= new Set()).add(db);
     this.#last.name = undefined;
   }
 

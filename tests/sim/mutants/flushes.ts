@@ -50,7 +50,7 @@ export const FLUSH_MUTANTS: readonly Mutant[] = [
   ], [
     "flush: its unit still sees stored keys",
     "txn/worker/databases.ts",
-    "this.stored.hide(db);",
+    "this.stored.hide(slot, db);",
     "",
     "a script reads a key that it has flushed",
   ], [

@@ -88,4 +88,20 @@ export const PARAMETER_MUTANTS: readonly Mutant[] = [
     "expiresMs > 5e12",
     "kv cannot import its own files",
   ]]),
+  ...mutantsOf("core", { test: "tests/unit/frontend/type_defaults_test.ts" }, [
+    [
+      "parameters: the owner does not hear of the defaults for filters and streams",
+      "frontend/session.ts",
+      "unit.typeDefaults = this.server.typeDefaults;",
+      "",
+      IGNORED,
+    ],
+  ]),
+  ...mutantsOf("core", { test: "tests/unit/frontend/shard_ports_test.ts", filter: "a flush" }, [[
+    "shard ports: a flush empties all shards",
+    "keyspace/redis/databases.ts",
+    "count === databases.slots ? undefined : first",
+    "undefined",
+    "a flush of one shard deletes the keys of all",
+  ]]),
 ];

@@ -256,3 +256,21 @@ Deno.test("shard ports: the flag needs shards, and room for a port for each", ()
   assertThrows(() => shardAddresses(65_534, LAYOUT, redis), KvError, "the highest port");
   assertThrows(() => shardAddresses(6377, LAYOUT, redis), KvError, "6379 is the Redis port");
 });
+
+Deno.test("shard ports: a flush empties only the port's shard, and the indexes go with the last keys", async () => {
+  const { connect, main } = await machine();
+  // This front end is the master of shard 0 alone, and serves the keys of others only after READONLY.
+  const second = connect(1);
+  await second("READONLY");
+  const [a, b, c] = SHARDS.map((shard) => `${TAGS[shard]}k`);
+  await main(`MSET ${a} x ${b} x ${c} x`, "FT.CREATE i SCHEMA t TAG");
+  assertEquals(await connect(0)("FLUSHALL"), "OK");
+  assertEquals([await main(`MGET ${a} ${b} ${c}`), await main("FT._LIST")], ["nil x x", "i"]);
+  const script =
+    `redis.call('set', KEYS[1] .. 2, 'y') redis.call('set', KEYS[2] .. 2, 'y') redis.call('flushdb')
+    return {redis.call('dbsize'), redis.call('exists', KEYS[1]), redis.call('exists', KEYS[2])}`;
+  assertEquals(await second(["EVAL", script, "2", b!, c!]), "0 0 1");
+  assertEquals(sortedWords(await main("KEYS *")), [c, `${c}2`]);
+  assertEquals(await connect(2)("FLUSHDB ASYNC"), "OK");
+  assertEquals([await main("DBSIZE"), await main("FT._LIST")], ["0", ""]);
+});

@@ -59,6 +59,7 @@ const CANDIDATES = [
   "8.4.0",
   "10 20",
   "normal 1048576 0 0 slave 0 0 0 pubsub 0 0 0",
+  "0.5",
 ];
 
 function sampleOf(name: ParameterName): string {
@@ -308,4 +309,27 @@ Deno.test("a directive has the time at which its own file arrived, and one from 
   assertEquals(conf.users[0]!.editedAtMs, Deno.statSync(included).ctime!.getTime());
   assertEquals(lastEditOf(conf, "requirepass"), Deno.statSync(main).ctime!.getTime());
   assertEquals(lastEditOf(conf, "maxmemory", "maxmemory-policy"), undefined);
+});
+
+Deno.test("a directive that would change a result stops the start, and one that asks for what kv does is taken", async () => {
+  const search = ["--loadmodule", "redisearch.so"];
+  for (
+    const words of [["--locale-collate", "de_DE.UTF-8"], [...search, "MINPREFIX", "3"], [
+      ...search,
+      "EXTLOAD",
+      "x",
+    ]]
+  ) {
+    assertMatch(await read(...words).then(String, String), /cannot honour.*Remove/, words.join(" "));
+  }
+  await read("--locale-collate", "C", "--locale-collate", "", ...search, "MINPREFIX", "2", "TIMEOUT", "100");
+  const { conf, remarks } = await read(
+    "--loadmodule",
+    "redisbloom.so",
+    "ERROR_RATE",
+    "1e-6",
+    "INITIAL_SIZE",
+    "7",
+  );
+  assertEquals([conf["bf-error-rate"], conf["bf-initial-size"], remarks], [1e-6, 7, []]);
 });

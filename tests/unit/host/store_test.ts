@@ -127,6 +127,7 @@ const UNMET = [
   "--tls-replication yes",
   "--bind-source-addr 10.0.0.1",
   "--socket-mark-id 7",
+  "--min-replicas-to-write 1 --min-replicas-max-lag 0",
   "--tls-port 1 --tls-ciphers AES256+EECDH",
   "--tls-port 1 --tls-ciphersuites TLS_AES_256_GCM_SHA384",
 ];

@@ -87,7 +87,7 @@ Deno.test("an index equals what FT.INFO reports of it, and no other", async () =
     vector("HNSW", "EF_RUNTIME 20 EF_CONSTRUCTION 100 INITIAL_CAP 5 M 8 EPSILON 0.1"),
     vector("FLAT", "BLOCK_SIZE 10"),
     "ON JSON STOPWORDS 2 the a LANGUAGE german SCHEMA $.t AS t TAG $.n AS n NUMERIC SORTABLE $.x AS x TEXT WEIGHT 2",
-    "PREFIX 2 b a SCORE 0.5 NOFREQS TEMPORARY 60 STOPWORDS 0 SCHEMA t TAG SEPARATOR ; CASESENSITIVE g GEO",
+    "PREFIX 2 b a SCORE 0.5 NOFREQS STOPWORDS 0 SCHEMA t TAG SEPARATOR ; CASESENSITIVE g GEO",
   ];
   for (const [i, definition] of definitions.entries()) await call(`FT.CREATE index${i} ${definition}`);
   const reported = [];

@@ -55,12 +55,12 @@ async function redisOm({ redis, repeat }: Scene): Promise<void> {
   ]], [["Team", "t2", "n", "2"]]]);
 }
 
-/** Its scheduler creates an index when an aggregation fails. */
+/** Its scheduler creates an index when an aggregation fails. It also asks for TEMPORARY, which kv refuses. */
 async function nativeLink({ redis, repeat }: Scene): Promise<void> {
   const aggregate = "FT.AGGREGATE aa ? TIMEOUT 10000 LOAD 2 data version WITHCURSOR COUNT 8 MAXIDLE 30000";
   await repeat(20, (i) => `hset aa_${i} state queued sort_key ${99 - i} data ${i} version 1`);
   assertMatch(await redis.call(`${aggregate} SORTBY 0`, "@state:{ queued }"), /no such index/);
-  const options = "ON HASH PREFIX 1 aa_ TEMPORARY 86400 NOOFFSETS NOHL NOFIELDS NOFREQS";
+  const options = "ON HASH PREFIX 1 aa_ NOOFFSETS NOHL NOFIELDS NOFREQS";
   assertEquals(await redis.call(`FT.CREATE aa ${options} SCHEMA state TAG sort_key TAG SORTABLE`), "OK");
   assertEquals((await redis.pages(`${aggregate} SORTBY 0`, "@state:{ queued }")).flat().length, 20);
   const sorted = (await redis.pages(`${aggregate} SORTBY 2 @sort_key ASC`, "@state:{ queued }")).flat();

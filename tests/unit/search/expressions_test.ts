@@ -45,14 +45,14 @@ Deno.test("a filter gets a hash's NUMERIC field as text", () => {
   });
 });
 
-Deno.test("a filter takes a NUMERIC field for a number beside a field, under a negation, and as a position", () => {
+Deno.test("a filter takes a NUMERIC field for a text beside a field and under a negation, and for a number as a position", () => {
   const documents = { a: { low: 9, high: 10, cap: 10 }, b: { low: 0, high: 0, cap: 0 }, c: { cap: 1 } };
   checkFilters("low NUMERIC high NUMERIC", documents, {
-    "@low < @high": "a",
-    "@cap > @low": "a",
-    "@low > @cap": "",
-    "!@low": "b c",
-    "!(@low || @high)": "b c",
+    "@low > @high": "a",
+    "@low > @cap": "a",
+    "to_number(@low) < to_number(@high)": "a",
+    "!@low": "",
+    "!(@low || @high)": "c",
     'substr("xy", @low, 1) == "x"': "b",
   });
 });

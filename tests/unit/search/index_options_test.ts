@@ -1,7 +1,9 @@
 /** The options of FT.CREATE: what FILTER admits, and how all of them are stored and copied. */
 
-import { assertEquals, assertMatch } from "@std/assert";
-import { madePermanent } from "../../../core/bulk/indexes.ts";
+import { assertEquals, assertMatch, assertThrows } from "@std/assert";
+import { parseExpression } from "../../../core/keyspace/search/aggregate/expression.ts";
+import type { Place } from "../../../core/keyspace/search/aggregate/instructions.ts";
+import { creatingCalls, madePermanent, supportedIndexes } from "../../../core/bulk/indexes.ts";
 import { CatalogEntry } from "../../../core/keyspace/redis/search/catalog.ts";
 import {
   canRunOn,
@@ -75,8 +77,45 @@ Deno.test("the former index answers nothing once FT.ALTER has changed what its f
 });
 
 Deno.test("all options come back from the stored words, and a copy can leave out TEMPORARY", () => {
-  const definition = parseCreate(FULL.split(" "));
+  const definition = parseStored(FULL.split(" "));
   assertEquals(parseStored(createWords(definition)), definition);
   const copy = madePermanent(new CatalogEntry(createWords(definition)));
   assertEquals(copy.definition, { ...definition, temporarySeconds: undefined });
+});
+
+Deno.test("TEMPORARY is refused, and a copy of an index that has it says so", () => {
+  assertMatch(new MemoryKeyspace().wire(`FT.CREATE ${FULL}`), /^-.*does not support TEMPORARY.*TTL/);
+  const warnings: string[] = [];
+  const [copy] = supportedIndexes([{ words: FULL.split(" "), aliases: [] }], (text) => warnings.push(text));
+  assertMatch(warnings.join(), /without TEMPORARY/);
+  assertEquals(parseCreate(creatingCalls(copy!)[0]!.slice(1)), copy!.definition);
+});
+
+Deno.test("FT.DROPINDEX DD keeps what the FILTER of Redis leaves out", () => {
+  const cases = { "!@deleted": "", "!(@word>1)": "absent nine", "@deleted>@ten": "nine" };
+  for (const [filter, keys] of Object.entries(cases)) {
+    const kv = new MemoryKeyspace();
+    const hashes = { absent: "t x", nine: "deleted 9 ten 10", zero: "deleted 0 word big" };
+    for (const [key, fields] of Object.entries(hashes)) kv.call(`HSET ${key} ${fields}`);
+    kv.call(`FT.CREATE i FILTER ${filter} SCHEMA deleted NUMERIC ten NUMERIC`);
+    kv.call("FT.ALTER i SCHEMA ADD t TAG");
+    kv.call("FT.DROPINDEX i DD");
+    assertEquals(Object.keys(hashes).filter((key) => kv.call(`EXISTS ${key}`) === 0).join(" "), keys, filter);
+  }
+});
+
+Deno.test("an index that 0.9 has stored keeps its lenient FILTER", () => {
+  const words = "i ON HASH PREFIX 1 a SCORE 1 FILTER !@deleted SCHEMA t AS t TAG SEPARATOR ,".split(" ");
+  const stored = parseStored(words);
+  assertEquals([stored.isFilterLenient, createWords(stored)], [true, words]);
+  const resultOf = (text: string, place: Place) => {
+    const row = new Map([["zero", "0"], ["nine", "9"], ["ten", "10"], ["word", "big"]]);
+    const evaluation = parseExpression(text, place, (name) => name !== "word").start(row);
+    while (!evaluation.isDone) evaluation.advance();
+    return evaluation.pop();
+  };
+  for (const text of ["!@deleted", "!@zero", "@nine < @ten", "!(@word > 1)"]) {
+    assertEquals(resultOf(text, "lenient index"), 1, text);
+  }
+  assertThrows(() => resultOf("!@deleted", "index"), Error, "missing");
 });

@@ -1,6 +1,8 @@
 /** Commands on whole databases within a unit, on a simulated cluster. */
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import type { Context } from "../../../core/keyspace/context.ts";
+import { decodeFlushRecord, FLUSH_KEY } from "../../../core/keyspace/flush_record.ts";
 import { newUnit } from "../../../core/keyspace/redis/unit.ts";
 import { UserRights } from "../../../core/acl/rights.ts";
 import { openSession } from "../../../core/keyspace/redis/session.ts";
@@ -14,6 +16,7 @@ import { InlineThread } from "../../../core/txn/worker/hosts.ts";
 import { KeyAccess } from "../../../proto/gen/kv/v1/ring.ts";
 import { plain } from "../keyspace/memory.ts";
 import { bytesOf } from "../fixtures/bytes.ts";
+import { keyIn } from "./bench.ts";
 import { observe } from "./spies.ts";
 import { command, world } from "./world.ts";
 
@@ -135,4 +138,25 @@ Deno.test("a long script whose scanned keys keep changing sees one moment, and e
   );
   assertMatch((await run(complete(0, longScript()))).text, /:(\d+)\r\n:\1\r\n/);
   assert(written > 1);
+});
+
+Deno.test("the flushes that a cluster client sends to all shards leave one record for the archive", async () => {
+  const { complete, run, multi } = await databases(13);
+  const flush = (shard: number) => {
+    const unit = { ...newUnit([["flushall"]]), shard, stay: true, isLong: true };
+    return run(complete(0, new RunnableRedisUnit(unit)));
+  };
+  const count = async () => {
+    const read = (context: Context) =>
+      `${decodeFlushRecord(context.rows.read(Space.System, FLUSH_KEY)!.value).count}`;
+    return (await run(complete(0, command([], read)))).text;
+  };
+  const fill = () => multi(`MSET ${[1, 2].map((slot) => `${keyIn(slot, "k")} x`).join(" ")}`);
+  for (const expected of ["1", "2"]) {
+    await fill();
+    await flush(1);
+    assertEquals(await multi("DBSIZE"), ":1");
+    await flush(2);
+    assertEquals([await multi("DBSIZE"), await count()], [":0", expected]);
+  }
 });

@@ -9,7 +9,7 @@ import { CommandError, OK, type Reply } from "../../protocol/reply.ts";
 import { loadchunk, scandump } from "./chunks.ts";
 import { card, debug, info } from "./inspect.ts";
 import { filterIn, newFilter, notFound, openFilter, type StoredFilter } from "./key.ts";
-import { DEFAULT_SETTINGS, parseInsert, parseReserve, type Settings, shapeOf } from "./settings.ts";
+import { defaultSettings, parseInsert, parseReserve, type Settings, shapeOf } from "./settings.ts";
 
 /** Why a filter takes no further item. */
 const REFUSALS = {
@@ -20,7 +20,7 @@ const REFUSALS = {
 
 function reserve(session: Session, args: Args): Reply {
   const key = args[1]!;
-  const settings = parseReserve(args);
+  const settings = parseReserve(args, session.typeDefaults);
   if (openFilter(session, key) !== undefined) throw new CommandError("ERR item exists");
   newFilter(session, key, shapeOf(settings)).save();
   return OK;
@@ -38,7 +38,7 @@ function filterToFill(session: Session, key: string, settings: Settings | undefi
 }
 
 function add(session: Session, args: Args): Reply {
-  const filter = filterToFill(session, args[1]!, DEFAULT_SETTINGS);
+  const filter = filterToFill(session, args[1]!, defaultSettings(session.typeDefaults));
   const outcome = filter.add(args[2]!);
   if (outcome === "present") return false;
   if (outcome !== "added") throw new CommandError(REFUSALS[outcome]);
@@ -65,11 +65,11 @@ function* addAll(filter: StoredFilter, items: Args): Steps<Reply> {
 }
 
 function madd(session: Session, args: Args): Steps<Reply> {
-  return addAll(filterToFill(session, args[1]!, DEFAULT_SETTINGS), args.slice(2));
+  return addAll(filterToFill(session, args[1]!, defaultSettings(session.typeDefaults)), args.slice(2));
 }
 
 function insert(session: Session, args: Args): Steps<Reply> {
-  const { settings, items } = parseInsert(args);
+  const { settings, items } = parseInsert(args, session.typeDefaults);
   return addAll(filterToFill(session, args[1]!, settings), items);
 }
 

@@ -6,9 +6,8 @@ import { wrongArity } from "../../protocol/errors.ts";
 import { parseDouble, parseInteger } from "../../protocol/numbers.ts";
 import { OptionCursor } from "../../protocol/options.ts";
 import { CommandError } from "../../protocol/reply.ts";
+import { BLOOM_CAPACITY_MAX, BLOOM_EXPANSION_MAX, TYPE_DEFAULTS } from "../type_defaults.ts";
 
-const CAPACITY_MAX = 2 ** 30;
-const EXPANSION_MAX = 32_768;
 /** The highest error rate of a filter. A higher one is lowered to this. */
 const ERROR_RATE_CAP = 0.25;
 
@@ -20,12 +19,15 @@ export interface Settings {
   isNonScaling: boolean;
 }
 
-export const DEFAULT_SETTINGS: Readonly<Settings> = {
-  errorRate: 0.01,
-  capacity: 100,
-  expansion: 2,
-  isNonScaling: false,
-};
+/** The settings of a filter for which its command names none. */
+export function defaultSettings({ bloomErrorRate, bloomCapacity, bloomExpansion } = TYPE_DEFAULTS): Settings {
+  return {
+    errorRate: bloomErrorRate,
+    capacity: bloomCapacity,
+    expansion: bloomExpansion,
+    isNonScaling: false,
+  };
+}
 
 /**
  * Returns the shape of a new filter. The layers of a scaling one have a half, a quarter and so on of its error rate,
@@ -47,18 +49,18 @@ function parseErrorRate(word: string, ifMalformed: string, ifOutOfRange = ifMalf
 
 function parseCapacity(word: string, ifMalformed: string, ifOutOfRange = ifMalformed): number {
   const capacity = parseInteger(word, ifMalformed);
-  if (capacity < 1 || capacity > CAPACITY_MAX) throw new CommandError(ifOutOfRange);
+  if (capacity < 1 || capacity > BLOOM_CAPACITY_MAX) throw new CommandError(ifOutOfRange);
   return capacity;
 }
 
 function parseExpansion(word: string, ifMalformed: string, ifOutOfRange = ifMalformed): number {
   const expansion = parseInteger(word, ifMalformed);
-  if (expansion < 0 || expansion > EXPANSION_MAX) throw new CommandError(ifOutOfRange);
+  if (expansion < 0 || expansion > BLOOM_EXPANSION_MAX) throw new CommandError(ifOutOfRange);
   return expansion;
 }
 
 /** Parses the arguments of `BF.RESERVE`. Like RedisBloom, it ignores words that are no options. */
-export function parseReserve(args: Args): Settings {
+export function parseReserve(args: Args, defaults = TYPE_DEFAULTS): Settings {
   if (args.length > 7) throw wrongArity("bf.reserve");
   const errorRate = parseErrorRate(
     args[2]!,
@@ -68,25 +70,28 @@ export function parseReserve(args: Args): Settings {
   const capacity = parseCapacity(
     args[3]!,
     "ERR bad capacity",
-    `ERR capacity must be in the range [1, ${CAPACITY_MAX}]`,
+    `ERR capacity must be in the range [1, ${BLOOM_CAPACITY_MAX}]`,
   );
   const options = args.slice(4).map((word) => word.toLowerCase());
   const isNonScaling = options.includes("nonscaling");
   const at = options.indexOf("expansion");
-  if (at < 0) return { ...DEFAULT_SETTINGS, errorRate, capacity, isNonScaling };
+  if (at < 0) return { ...defaultSettings(defaults), errorRate, capacity, isNonScaling };
   if (at === options.length - 1) throw new CommandError("ERR no expansion");
   const expansion = parseExpansion(
     options[at + 1]!,
     "ERR bad expansion",
-    `ERR expansion must be in the range [0, ${EXPANSION_MAX}]`,
+    `ERR expansion must be in the range [0, ${BLOOM_EXPANSION_MAX}]`,
   );
   if (isNonScaling && expansion > 0) throw new CommandError("Nonscaling filters cannot expand");
   return { errorRate, capacity, expansion, isNonScaling };
 }
 
 /** Parses the arguments of `BF.INSERT`. The settings are undefined with `NOCREATE`. */
-export function parseInsert(args: Args): { settings: Settings | undefined; items: Args } {
-  const settings = { ...DEFAULT_SETTINGS };
+export function parseInsert(
+  args: Args,
+  defaults = TYPE_DEFAULTS,
+): { settings: Settings | undefined; items: Args } {
+  const settings = defaultSettings(defaults);
   let mayCreate = true;
   const cursor = new OptionCursor(args, 2);
   while (!cursor.accept("items", 1)) {

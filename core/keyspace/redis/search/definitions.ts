@@ -1,6 +1,7 @@
 /** The commands that create, change and drop indexes and their aliases. They change only the catalog's row. */
 
 import { OUT_OF_MEMORY } from "../../../platform/errors.ts";
+import { hasStrictFilters, LEVEL } from "../../../ring/features.ts";
 import { createWords, type Definition, isIndexable, parseAlter, parseCreate } from "../../search/engine.ts";
 import { Refusal } from "../../context.ts";
 import type { Steps } from "../../steps.ts";
@@ -51,7 +52,8 @@ function create(session: Session, args: Args): Reply {
   if (session.db !== 0) throw new CommandError("Cannot create index on db != 0");
   const catalog = readCatalog(session);
   if (findIndex(catalog, args[1]!) !== undefined) throw new CommandError("Index already exists");
-  const definition = parseCreate(args.slice(1));
+  const isFilterLenient = !hasStrictFilters({ level: session.ringLevel ?? LEVEL });
+  const definition = { ...parseCreate(args.slice(1)), isFilterLenient };
   const entry = new CatalogEntry(createWords(definition), []);
   checkRight(session, args, entry);
   checkMemory(session, definition);

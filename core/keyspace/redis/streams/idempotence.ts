@@ -8,8 +8,8 @@ import { parseInteger } from "../../protocol/numbers.ts";
 import { OptionCursor } from "../../protocol/options.ts";
 import { CommandError, OK, type Reply } from "../../protocol/reply.ts";
 import { parseId } from "./ids.ts";
-import type { Window } from "../../serial/window.ts";
-import { Producers, WINDOW_MAX } from "./producers.ts";
+import { type Window, WINDOW_MAX } from "../../serial/window.ts";
+import { Producers } from "./producers.ts";
 import { Stream } from "./stream.ts";
 import { misuse } from "./trim.ts";
 
@@ -57,9 +57,11 @@ function xcfgset(session: Session, args: Args): Reply {
       throw new CommandError(`ERR ${name} must be between 1 and ${WINDOW_MAX[field]} ${unit}`);
     }
   }
-  const producers = new Producers(stream);
+  const producers = new Producers(stream, session.typeDefaults);
   const window = { ...producers.window, ...given };
-  if (window.seconds === producers.window.seconds && window.count === producers.window.count) return OK;
+  const isUnchanged = window.seconds === producers.window.seconds && window.count === producers.window.count;
+  // A window that only the parameters give must be stored, since they may change.
+  if (isUnchanged && (producers.areUsed || session.typeDefaults === undefined)) return OK;
   producers.setWindow(window);
   stream.save();
   return OK;
@@ -72,7 +74,7 @@ function xidmprecord(session: Session, args: Args): Reply {
   if (iid === "") throw new CommandError("ERR idempotent ID must be non-empty");
   const stream = open(session, args);
   if (stream.entries.get(id) === undefined) throw new CommandError("ERR No such message in stream");
-  const producers = new Producers(stream);
+  const producers = new Producers(stream, session.typeDefaults);
   const known = producers.find(producer, iid);
   if (known === id) return OK;
   if (known !== undefined && !session.isReplay) {

@@ -18,15 +18,14 @@ import { littleEndian } from "../../../rdb/output.ts";
 import type { Context } from "../../context.ts";
 import type { Steps } from "../../steps.ts";
 import type { Entry } from "../../tree/page.ts";
-import { DEFAULT_WINDOW, type Window } from "../../serial/window.ts";
+import type { Window } from "../../serial/window.ts";
 import type { Args } from "../../protocol/args.ts";
+import { TYPE_DEFAULTS } from "../type_defaults.ts";
 import { xxh128 } from "../xxh3.ts";
 import { prefixOf } from "./group.ts";
 import { type Id, idFrom } from "./ids.ts";
 import type { Stream } from "./stream.ts";
 import { damaged, decodeWords, encodeWords, storedId, storedNumber } from "./words.ts";
-
-export const WINDOW_MAX: Window = { seconds: 86_400, count: 10_000 };
 
 export interface Message {
   readonly producer: string;
@@ -44,7 +43,7 @@ const SWEPT_MAX = 4;
  * the stream.
  */
 export class Producers {
-  window: Window = DEFAULT_WINDOW;
+  window: Window;
   /**
    * The number of messages that were ever added. `duplicates` counts those that were not added because they were
    * duplicates.
@@ -54,7 +53,9 @@ export class Producers {
   /** Whether the stream has ever used deduplication (XADD IDMP), or has had its limits set by XCFGSET. */
   readonly areUsed: boolean;
 
-  constructor(private readonly stream: Stream) {
+  /** Opens the stream's messages. A stream that has no window yet gets that of `defaults`. */
+  constructor(private readonly stream: Stream, defaults = TYPE_DEFAULTS) {
+    this.window = { seconds: defaults.idmpSeconds, count: defaults.idmpCount };
     const value = stream.index.get(`${PREFIX}c`);
     this.areUsed = value !== undefined;
     if (value === undefined) return;

@@ -13,9 +13,9 @@ import {
   comparison,
   constant,
   droppingFutile,
-  isTrue,
   logical,
   MISSING,
+  negation,
   type Operator,
   type Place,
   TOKEN_FUEL,
@@ -64,7 +64,8 @@ const OPERATORS = new Map<string, readonly [number, Operator]>([
  * Parses one expression.
  *
  * @param isNumericText whether a property is a NUMERIC field that the row has as text. Such a text counts as a number
- * beside another property, as a condition under `!`, and where a function needs a number.
+ * where a function needs a number. Except in the place `index`, it also does beside another property, and as a condition
+ * under `!`.
  */
 export function parseExpression(
   text: string,
@@ -114,7 +115,8 @@ class Parser {
       let right = this.expression(precedence === POWER_PRECEDENCE ? precedence - 1 : precedence, depth + 1);
       const comparesProperties = precedence === COMPARISON_PRECEDENCE && links.length === 0 &&
         this.#names.has(first) && this.#names.has(right);
-      if (comparesProperties || (precedence < NOT_PRECEDENCE && this.#isNegated)) {
+      const takesNumbers = comparesProperties || (precedence < NOT_PRECEDENCE && this.#isNegated);
+      if (takesNumbers && this.place !== "index") {
         if (links.length === 0) first = this.#asNumber(first);
         right = this.#asNumber(right);
       }
@@ -146,13 +148,13 @@ class Parser {
   #negation(depth: number): Code {
     this.#isNegated = !this.#isNegated;
     const operand = this.expression(NOT_PRECEDENCE, depth);
-    const inner = this.#isNegated ? this.#asNumber(operand) : operand;
+    const inner = this.#isNegated && this.place !== "index" ? this.#asNumber(operand) : operand;
     this.#isNegated = !this.#isNegated;
-    return [...inner, unary((value) => Number(!isTrue(value)))];
+    return [...inner, negation(this.place)];
   }
 
   #property(name: string): Code {
-    const missing = this.place === "index"
+    const missing = this.place !== "stage"
       ? () => MISSING
       : () => refuse(`Could not find the value of ${shown(name)}; test it with exists()`);
     const code: Code = [({ row, stack }) => stack.push(row.has(name) ? row.get(name)! : missing())];

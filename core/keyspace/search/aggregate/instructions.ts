@@ -14,9 +14,12 @@ const BYTES_PER_FUEL = 256;
 
 /**
  * Where an expression stands: in a stage of FT.AGGREGATE, or as the FILTER of an index. In a stage, a missing property is
- * an error. In an index it makes a comparison false, as in Redis.
+ * an error. In an index it makes a comparison false and fails a negation, as in Redis.
+ *
+ * The indexes that 0.9 has stored are lenient, and keep their documents. There a missing property under `!` is false, the
+ * text of a NUMERIC field is a number as in a stage, and ordering a word against a number is false instead of an error.
  */
-export type Place = "stage" | "index";
+export type Place = "stage" | "index" | "lenient index";
 
 /** The value of a missing property in the FILTER of an index. It is told from an empty list by its identity. */
 export const MISSING: Value = [];
@@ -85,9 +88,20 @@ export function comparison(holds: (order: number) => boolean): Operator {
     ...right,
     binary((a, b) => {
       if (a === MISSING || b === MISSING) return 0;
-      return Number(holds(place === "index" && areUnordered(a, b) ? NaN : compareValues(a, b)));
+      if (place === "stage" || !areUnordered(a, b)) return Number(holds(compareValues(a, b)));
+      const isOrdering = holds(-1) !== holds(1);
+      if (isOrdering && place === "index") refuse("Error converting an operand to a number");
+      return Number(holds(NaN));
     }),
   ];
+}
+
+/** The operator `!`. */
+export function negation(place: Place): Instruction {
+  return unary((value) => {
+    if (value === MISSING && place === "index") refuse("The operand of ! is missing");
+    return Number(!isTrue(value));
+  });
 }
 
 /** The function `case`, which evaluates only one of its branches. */

@@ -303,7 +303,11 @@ export interface RedisUnit {
     | boolean
     | undefined;
   /** With `has_placeholder`: it is the connection's last write, so the placeholder ends when it is done. */
-  endsPlaceholder?: boolean | undefined;
+  endsPlaceholder?:
+    | boolean
+    | undefined;
+  /** Absent: new filters and streams get Redis' defaults. */
+  typeDefaults?: TypeDefaults | undefined;
 }
 
 /** How a front end's settings apply to the searches of one connection. */
@@ -314,6 +318,15 @@ export interface SearchDefaults {
   followsValkey: boolean;
   /** An operator has set the dialect, so it holds also where Valkey's default would. */
   isDialectSet?: boolean | undefined;
+}
+
+/** The front end's `bf-*` and `stream-idmp-*` parameters: what a Bloom filter or a stream gets unless a command names it. */
+export interface TypeDefaults {
+  bloomErrorRate: number;
+  bloomCapacity: number;
+  bloomExpansion: number;
+  idmpSeconds: number;
+  idmpCount: number;
 }
 
 /** All names are in lower case. */
@@ -1882,6 +1895,7 @@ function createBaseRedisUnit(): RedisUnit {
     searchDefaults: undefined,
     hasPlaceholder: undefined,
     endsPlaceholder: undefined,
+    typeDefaults: undefined,
   };
 }
 
@@ -1964,6 +1978,9 @@ export const RedisUnit = {
     }
     if (message.endsPlaceholder !== undefined) {
       writer.uint32(576).bool(message.endsPlaceholder);
+    }
+    if (message.typeDefaults !== undefined) {
+      TypeDefaults.encode(message.typeDefaults, writer.uint32(586).fork()).ldelim();
     }
     return writer;
   },
@@ -2160,6 +2177,13 @@ export const RedisUnit = {
 
           message.endsPlaceholder = reader.bool();
           continue;
+        case 73:
+          if (tag !== 586) {
+            break;
+          }
+
+          message.typeDefaults = TypeDefaults.decode(reader, reader.uint32(), message.typeDefaults);
+          continue;
       }
       reader.skip(tag);
     }
@@ -2213,6 +2237,80 @@ export const SearchDefaults = {
           }
 
           message.isDialectSet = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseTypeDefaults(): TypeDefaults {
+  return { bloomErrorRate: 0, bloomCapacity: 0, bloomExpansion: 0, idmpSeconds: 0, idmpCount: 0 };
+}
+
+export const TypeDefaults = {
+  encode(message: TypeDefaults, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.bloomErrorRate !== 0) {
+      writer.uint32(9).double(message.bloomErrorRate);
+    }
+    if (message.bloomCapacity !== 0) {
+      writer.uint32(16).uint32(message.bloomCapacity);
+    }
+    if (message.bloomExpansion !== 0) {
+      writer.uint32(24).uint32(message.bloomExpansion);
+    }
+    if (message.idmpSeconds !== 0) {
+      writer.uint32(32).uint32(message.idmpSeconds);
+    }
+    if (message.idmpCount !== 0) {
+      writer.uint32(40).uint32(message.idmpCount);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: TypeDefaults): TypeDefaults {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseTypeDefaults();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 9) {
+            break;
+          }
+
+          message.bloomErrorRate = reader.double();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.bloomCapacity = reader.uint32();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.bloomExpansion = reader.uint32();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.idmpSeconds = reader.uint32();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.idmpCount = reader.uint32();
           continue;
       }
       reader.skip(tag);
