@@ -11,8 +11,8 @@ import { bytesFromBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Cancel, Clock } from "../platform/ports.ts";
 import { TextSet } from "../platform/text_map.ts";
-import type { PlaceState, Unstarted } from "./backend.ts";
-import type { LaneQueue } from "./lane_queue.ts";
+import type { LaneListener, PlaceState, Unstarted } from "./backend.ts";
+import type { Order } from "./order.ts";
 import type { PendingUnit } from "./pending_unit.ts";
 import type { Response, Upstream } from "./upstream.ts";
 import type { Upstreams } from "./upstreams.ts";
@@ -27,6 +27,15 @@ const RENEWAL_MS = 250;
 const SILENCE_MS_MAX = 1000;
 /** An upper bound on the encoded size of a request, and of each of its keys beside the name. */
 const FIELDS_BYTES = 48;
+
+/** What the placeholders need of their lane's queue. */
+interface PlacedLane {
+  readonly id: number;
+  readonly order: Order;
+  readonly units: readonly PendingUnit[];
+  readonly listener?: LaneListener | undefined;
+  wake(): void;
+}
 
 /** The router's side of the placeholder at one slot. */
 interface SlotPlace {
@@ -57,7 +66,7 @@ export class Placeholders {
   readonly #cancelRenewals: Cancel;
 
   constructor(
-    private readonly lane: LaneQueue,
+    private readonly lane: PlacedLane,
     private readonly upstreams: Upstreams,
     private readonly clock: Clock,
     unstarted: Unstarted,

@@ -6,7 +6,6 @@ import type { Steps } from "../keyspace/steps.ts";
 import type { KvError } from "../platform/errors.ts";
 import type { Caller } from "../platform/ports.ts";
 import type { WriteIdentity } from "../replication/write.ts";
-import type { Placeholder } from "./placeholder.ts";
 import type { MessagePlace } from "../../proto/gen/kv/v1/redis.ts";
 import type { CommandResult } from "../../proto/gen/kv/v1/txn.ts";
 
@@ -74,10 +73,17 @@ export interface RunnableUnit {
   run(context: Context, caller: Caller, sink?: ResultSink): Uint8Array | Steps<Uint8Array>;
 }
 
+/** What a run needs of a placeholder (`placeholder.ts`). */
+export interface KeptPlace {
+  readonly priority: number;
+  readonly isLost: boolean;
+  end(state: "used" | "lost"): void;
+}
+
 /** A unit's tie to the placeholder of its connection. */
 export interface UnitPlace {
   /** It is undefined if the slot's owner knows of none. */
-  readonly placeholder: Placeholder | undefined;
+  readonly placeholder: KeptPlace | undefined;
   /** Whether the placeholder ends when the unit is done. */
   readonly isLast: boolean;
 }

@@ -4,6 +4,7 @@ import type { RowName } from "../keyspace/rows.ts";
 import { MSN_MAX } from "../platform/limits.ts";
 import type { TextSet } from "../platform/text_map.ts";
 import type { KeyAccess } from "./access.ts";
+import type { KeptPlace } from "./batch.ts";
 import { priorityOf } from "./pins.ts";
 import type { SlotParts } from "./slot.ts";
 import type { PollOutcome, Waiting } from "./waiters.ts";
@@ -17,7 +18,7 @@ const RECALL_MS = 100;
  * Pins keys for writes that are still to come, through all their attempts. Those writes are at least as old as the
  * placeholder, so they pass its pins. Whatever reaches the node after it is younger, and waits.
  */
-export class Placeholder implements Waiting {
+export class Placeholder implements KeptPlace, Waiting {
   pinned: TextSet | undefined;
   /** Only `kept` pins anything. `used` follows the run of the last write, and `lost` any other end. Both are final. */
   #state: "kept" | "used" | "lost" = "kept";

@@ -9,7 +9,7 @@ import { KvError, messageOf } from "../../platform/errors.ts";
 import { LostValue } from "../../storage/entries/corrupt_row.ts";
 import { MEMORY_FULL } from "../../storage/memory_budget.ts";
 import type { Claim, KeyAccess } from "../access.ts";
-import type { Batch, RunnableUnit } from "../batch.ts";
+import type { Batch, KeptPlace, RunnableUnit } from "../batch.ts";
 import type { Cell } from "./cell.ts";
 import { checkChannel } from "./key_checks.ts";
 import { isLargeWork, isStageable } from "./thresholds.ts";
@@ -24,7 +24,6 @@ import { Redirect, RunPlacement } from "./run_placement.ts";
 import { type Attempted, refused } from "./run_results.ts";
 import { type RunHooks, RunRows } from "./run_rows.ts";
 import { isHopeless, RECORD_BYTES_MAX, RECORD_ROWS_MAX, recordOverflow } from "./run_size.ts";
-import type { Placeholder } from "../placeholder.ts";
 import type { SlotParts } from "../slot.ts";
 import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";
 
@@ -58,7 +57,7 @@ export class Run implements RunHooks {
   readonly limits: ReturnType<typeof limitsOf>;
   readonly beganMs: number | undefined;
   /** The placeholders whose last writes are done. They hold back no later unit of the run. */
-  usedPlaceholders: Set<Placeholder> | undefined;
+  usedPlaceholders: Set<KeptPlace> | undefined;
   isFinished = false;
   /** Whether a unit was left not done because it is large. */
   isLarge = false;
