@@ -1,5 +1,6 @@
 /** Finds the input with which a command reaches a threshold, by measuring a small one on a simulated cluster. */
 
+import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { RunFuel } from "../../../core/txn/execution/run_fuel.ts";
 import { Run } from "../../../core/txn/execution/run.ts";
 import { world } from "../../unit/router/world.ts";
@@ -39,6 +40,8 @@ export class Sizes {
   private constructor(private readonly cluster: Awaited<ReturnType<typeof world>>) {}
 
   static async start(): Promise<Sizes> {
+    // Simulated time would pass while Lua loads.
+    await resetScripting();
     return new Sizes(await world({ msn: 1 }));
   }
 
@@ -67,12 +70,15 @@ export class Sizes {
   async #sample(trialOf: TrialOf, elementBytes: number): Promise<Quantities> {
     const samples = this.#samples.get(trialOf) ?? new Map<number, Quantities>();
     this.#samples.set(trialOf, samples);
-    if (!samples.has(elementBytes)) samples.set(elementBytes, await this.#measure(trialOf, elementBytes));
+    const count = Math.min(SAMPLE.elementsMax, Math.floor(SAMPLE.bytesMax / elementBytes));
+    if (!samples.has(elementBytes)) {
+      samples.set(elementBytes, await this.#measure(trialOf, { count, elementBytes }));
+    }
     return samples.get(elementBytes)!;
   }
 
-  async #measure(trialOf: TrialOf, elementBytes: number): Promise<Quantities> {
-    const count = Math.min(SAMPLE.elementsMax, Math.floor(SAMPLE.bytesMax / elementBytes));
+  /** Measures the trial with this input, or with a smaller one if that is too much for an ordinary run. */
+  async #measure(trialOf: TrialOf, { count, elementBytes }: Input): Promise<Quantities> {
     const { before = [], commands } = trialOf(elementsOf({ count, elementBytes }));
     await this.#send([["flushall"]]);
     if (before.length > 0) await this.#send(before);
@@ -81,7 +87,10 @@ export class Sizes {
     using _fuel = observe(RunFuel.prototype, "beginUnit", (fuel) => last = { ...last, fuel });
     await this.#send(commands.filter(([name]) => name !== "multi" && name !== "exec"));
     const { rows, results: [{ result } = {}] } = last.run!;
-    if (result?.$case !== "done") throw new Error(`the sample of ${commands[0]![0]} is not an ordinary run`);
+    if (result?.$case !== "done") {
+      if (count === 1) throw new Error(`no sample of ${commands[0]![0]} is an ordinary run`);
+      return await this.#measure(trialOf, { count: count >> 1, elementBytes });
+    }
     return {
       elements: count,
       keys: rows.claims.length,
