@@ -22,7 +22,7 @@ const STEP_ROWS = 1024;
  * The expired rows after which a pass waits for its deletes to commit, so that clients' writes do not queue behind a
  * mass expiry. It goes further by twice the TTLs that were set during its last wait, so clients cannot outrun it.
  */
-const WINDOW_ROWS = 4096;
+const WINDOW_ROWS = 2048;
 /** The longest such wait. A slot that cannot commit must not stop the expiry of the others. */
 const WINDOW_MS_MAX = 250;
 
