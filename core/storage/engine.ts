@@ -413,7 +413,7 @@ export class Engine {
     if (isCollected || this.#changedBytes >= this.diskBudget.checkpointBytes) {
       this.#changedBytes = 0;
       inMicrotask(() => this.#compaction.consider());
-    }
+    } else if (this.#changedBytes >= this.diskBudget.compactBytesMin) this.#compaction.considerSoon();
     return taken;
   }
 

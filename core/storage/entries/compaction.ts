@@ -2,7 +2,7 @@
 
 import { known } from "../../platform/assert.ts";
 import { throttleAfter } from "../../platform/own_time.ts";
-import { DiskError, type World } from "../../platform/ports.ts";
+import { type Cancel, DiskError, type World } from "../../platform/ports.ts";
 import type { DiskBudget } from "../disk_budget.ts";
 import type { DataFile } from "./data_file.ts";
 import type { DataFiles, Partition } from "./data_files.ts";
@@ -21,6 +21,8 @@ import { Trouble } from "../../platform/troubles.ts";
 
 /** After a step, compaction pauses for up to this many times as long as the step took. */
 const THROTTLE_FACTOR = 8;
+/** Garbage that is due is found within this time, even if no checkpoint follows. */
+const LOOK_DELAY_MS = 3000;
 /** At most this much is copied between two syncs, so that no sync takes long. */
 const SYNC_EVERY_BYTES = 1 << 20;
 /**
@@ -56,6 +58,7 @@ interface CompactionParts extends Pick<World, "clock" | "disk" | "log"> {
 export class Compaction {
   #running: Promise<void> | undefined;
   #stopped = false;
+  #cancelLook: Cancel | undefined;
 
   readonly #trouble: Trouble;
 
@@ -70,6 +73,15 @@ export class Compaction {
     this.#running = this.#run().finally(() => this.#running = undefined);
   }
 
+  /** Calls {@link consider} in a few seconds, so that garbage does not wait for writes that may never come. */
+  considerSoon(): void {
+    if (this.#stopped) return;
+    this.#cancelLook ??= this.parts.clock.after(LOOK_DELAY_MS, () => {
+      this.#cancelLook = undefined;
+      this.consider();
+    });
+  }
+
   get isRunning(): boolean {
     return this.#running !== undefined;
   }
@@ -77,6 +89,7 @@ export class Compaction {
   /** Stops after the current step. The progress so far is kept. */
   async stop(): Promise<void> {
     this.#stopped = true;
+    this.#cancelLook?.();
     await this.#running;
     this.#trouble.clear();
   }

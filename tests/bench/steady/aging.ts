@@ -13,7 +13,7 @@ import { bytesBelow } from "./mixed.ts";
 const ROUND = { ms: 10_000, records: 3000, stayingShare: 0.1, olderLeavingShare: 0.1 };
 const TTL_MS = 500;
 /** The time that expiry, compaction and the search index get to come to rest. */
-const REST_MS = 5000;
+const REST_MS = 10_000;
 /** The data files may keep this much garbage whatever their size. The default would exceed all data of this run. */
 const COMPACT_BYTES_MIN = "128KiB";
 const RATIO_MAX = 2;

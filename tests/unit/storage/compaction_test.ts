@@ -44,3 +44,14 @@ for (const [how, write] of Object.entries(SMALL_WRITES)) {
     await assertCompacted(engine, disk);
   });
 }
+
+Deno.test("storage: garbage beyond compactBytesMin is compacted although a checkpoint is far off", async () => {
+  const clock = new TestClock();
+  const disk = new SimDisk(clock, seeded(1));
+  const engine = await openOn(disk, { ...LIMITS, checkpointBytes: 1 << 20 });
+  await written(engine, () => {
+    for (let i = 0; i < 200; i++) put(engine, 1, "key", "v".repeat(1000));
+  });
+  clock.advance(5000);
+  await assertCompacted(engine, disk);
+});
