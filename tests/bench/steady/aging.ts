@@ -18,7 +18,7 @@ const REST_MS = 10_000;
 const COMPACT_BYTES_MIN = "128KiB";
 const RATIO_MAX = 2;
 /** The cheapest of several turns counts, since warming up and other processes only add time. */
-const READING = { turns: 12, readsPerTurn: 20 };
+const READING = { turns: 12, readsPerTurn: 50 };
 const MIB = 2 ** 20;
 
 const SETUP = [
