@@ -40,7 +40,9 @@ function flagsOf(ssl: OpenSsl, tlsPort: number, ...more: string[]): string[] {
 
 Deno.test("a team's server", needs("openssl"), async (t) => {
   using ssl = certificates();
-  const [port, http, addr] = [freePort(), `127.0.0.1:${freePort()}`, `127.0.0.1:${freePort()}`];
+  const port = freePort();
+  const http = `127.0.0.1:${freePort()}`;
+  const addr = `127.0.0.1:${freePort()}`;
   await using server = new ServerMachine(
     flagsOf(ssl, port, "--http", http, "--addr", addr, "--log-format", "json"),
   );
