@@ -66,6 +66,7 @@ Deno.test("scale: with a shard for each node, a job of a tagged queue costs the 
   };
   const few = await costOfJob(3);
   const many = await costOfJob(12);
-  assertWithin(few, { messages: 42, syncs: 11.5 }, "the mean node of 3");
+  // About five of the messages confirm reads.
+  assertWithin(few, { messages: 48, syncs: 11.5 }, "the mean node of 3");
   assertWithin(many, { messages: 1.1 * few.messages, syncs: 1.1 * few.syncs }, "the mean node of 12");
 });
