@@ -23,7 +23,7 @@ import type { ServerStatus } from "../client/api.ts";
 import type { Ring } from "../ring/ring.ts";
 import { type TroubleFinding, troubleFindings } from "./troubles.ts";
 import { TROUBLE_TYPES } from "../platform/trouble_types.ts";
-import { outdatedCertificates } from "./certificates.ts";
+import { outdatedCertificates, unlessOutdated } from "./certificates.ts";
 
 /**
  * The verdicts on a cluster. A _healthy_ one survives the failures that it is built for. In a _degraded_ one all keys
@@ -98,7 +98,9 @@ export function healthOf(ring: Ring | undefined, servers: readonly ServerStatus[
   }
   const view = new ClusterView(ring, servers);
   const checked = CHECKS.flatMap(([kind, check]) =>
-    check(view).map((finding) => problemOf(kind, finding, view.pods))
+    check(view).map((finding) =>
+      problemOf(kind, kind === "certificates" ? finding : unlessOutdated(finding, servers), view.pods)
+    )
   );
   const found = withTroubles(checked, servers);
   const problems = found.length > 0

@@ -172,6 +172,25 @@ Deno.test("troubles: a client names a certificate's date, and gives no advice on
   assertMatch(`${problem!.what}. ${problem!.todo}`, /has expired on 2030-01-02.*all servers at once/);
 });
 
+Deno.test("troubles: machines with an expired certificate are not taken for lost", async () => {
+  const fleet = new Fleet(8);
+  const [renewed, ...others] = await fleet.found();
+  for (const { machine } of others) machine.pause();
+  await fleet.pass(10_000);
+  const { ring, servers } = await fleet.withClient([renewed], (client) => client.status());
+  const refused = servers.map((server) => {
+    const error = refusedCertificate(server.address, "has expired on 2030-01-02T03:04:05.000Z");
+    return server.reply === undefined ? { ...server, error } : server;
+  });
+  const { problems } = healthOf(ring, refused);
+  assertMatch(problems[0]!.what, /^no client can connect to 10.0.0.2:9666 and 10.0.0.3:9666: its/);
+  assert(problems.length > 1);
+  assertEquals(
+    problems.filter(({ todo }) => !todo.includes("certificates") && !todo.includes("a new one")),
+    [],
+  );
+});
+
 Deno.test("looking: a master whose write of the ring has failed can be scraped", async () => {
   const { scene, cluster, client } = await start(2, { copies: 3 });
   const servers = () => [...cluster.masters, ...cluster.nodes].flatMap(({ program }) => program ?? []);
