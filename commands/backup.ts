@@ -60,6 +60,7 @@ async function verify({ io }: Context, path: string): Promise<number> {
   using file = await BackupFile.named(path, io);
   let startMs = systemClock.monotonicMs();
   const { keys, atMs, isOfOneMoment, users = [], leftOut } = await file.verify(async () => {
+    io.signal?.throwIfAborted();
     await throttleAfter(systemClock, startMs, VERIFY_THROTTLE);
     startMs = systemClock.monotonicMs();
   });
@@ -94,6 +95,7 @@ async function save(context: Context, path: string): Promise<number> {
     for (const slot of slotOrder(slots)) {
       const rows = finished(spool.rowsOf(slot));
       const whole = rows.keys().filter((row) => {
+        io.signal?.throwIfAborted();
         bar.show(total + writer.keys, writer.keys);
         const isWhole = row.type === undefined || finished(checkWhole(row, rows, damaged));
         if (!isWhole) leftOut.add(row);

@@ -1,11 +1,14 @@
 /** `kv dump`: all keys, server by server. The shell and `kv bench` print the same text. */
 
 import { clientFlags, type Command, ExitCode, outputFlag } from "./framework/command.ts";
-import { jsonLine, oneLine } from "./framework/io.ts";
+import { type Io, jsonLine, oneLine } from "./framework/io.ts";
 import type { Client, Listed } from "../core/client/api.ts";
+import { systemClock } from "../core/platform/system.ts";
 import { jsonField } from "../core/platform/text.ts";
 import { fileIndex, fnv1a32, slotOfBytes } from "../core/ring/keys.ts";
 import { ownersOf, type RingNode, sameRef } from "../core/ring/ring.ts";
+
+const STEP_LENGTH = 16_384;
 
 export const dumpCommand: Command = {
   summary: "print all keys",
@@ -19,10 +22,22 @@ for each data node.`,
   flags: [...clientFlags, outputFlag],
   async run({ io, flags, connect }) {
     const json = flags.required("output") === "json";
-    await dump(await connect(), (text) => io.out(text), json ? nodeJson : nodeText);
+    await dump(await connect(), (text) => printInSteps(io, text), json ? nodeJson : nodeText);
     return ExitCode.done;
   },
 };
+
+/** Prints a long text. In the shell it pauses now and then, so that Ctrl-C gets through. */
+async function printInSteps(io: Io, text: string): Promise<void> {
+  if (io.signal === undefined) return io.out(text);
+  for (let from = 0; from < text.length;) {
+    const until = text.indexOf("\n", from + STEP_LENGTH) + 1 || text.length;
+    io.signal.throwIfAborted();
+    io.out(text.slice(from, until));
+    from = until;
+    await systemClock.sleep(0);
+  }
+}
 
 interface NodeDump {
   readonly node: RingNode;
@@ -53,7 +68,7 @@ function nodeJson({ node, entries }: NodeDump): string {
 /** Prints all keys, node by node. If some slots cannot be read, it throws after it has printed all others. */
 export async function dump(
   client: Client,
-  print: (text: string) => void,
+  print: (text: string) => void | Promise<void>,
   textOf = nodeText,
   prefix = "",
 ): Promise<void> {
@@ -74,7 +89,7 @@ export async function dump(
   placed.sort((a, b) => a.file - b.file);
   for (const node of ownersOf(ring).sort((a, b) => a.label - b.label)) {
     const isOwned = ({ slot }: { readonly slot: number }) => sameRef(ring.slots[slot]?.owner, node.ref);
-    print(textOf({ node, entries: placed.filter(isOwned) }));
+    await print(textOf({ node, entries: placed.filter(isOwned) }));
   }
   if (failure !== undefined) throw failure.error;
 }

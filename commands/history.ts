@@ -55,6 +55,7 @@ async function printHistory(context: Context): Promise<number> {
   const { gaps } = await catalog.events(from);
   let percent = 0;
   const progress = (share: number) => {
+    io.signal?.throwIfAborted();
     if (Math.floor(100 * share) > percent) io.progress?.(`${percent = Math.floor(100 * share)} % read`);
   };
   let hasAppeared = false;

@@ -38,7 +38,8 @@ export const putCommand: Command = {
   description:
     `Stores the value, and prints "created" or "updated". With - it reads the value from standard input,
 byte for byte. If the condition of --if-absent or --if-version fails, it writes nothing, and the exit
-code is 1. Write -- before a key or value that looks like a flag: kv put -- mode -v`,
+code is 1. Write -- before a key or value that looks like a flag: kv put -- mode -v
+In kv shell, - asks for the value at a terminal. In quotes, or in a script, it is a dash.`,
   examples: [
     "kv put a 1",
     "kv put picture - < picture.png",
@@ -59,7 +60,7 @@ code is 1. Write -- before a key or value that looks like a flag: kv put -- mode
     const { io, args, flags, connect } = context;
     const [key, typed] = args as [string, string];
     const options = { ...writeOptions(flags), ...ttlOptions(flags) };
-    const value = typed === "-" && !io.isLineByLine ? await readValue(io) : bytesOf(typed);
+    const value = typed === "-" && !io.isDashText ? await readValue(io) : bytesOf(typed);
     const client = await connect();
     return report(context, key, await client.put(bytesOf(key), value, options));
   },
@@ -143,8 +144,10 @@ async function deleteAll(context: Context, prefix: string): Promise<number> {
   if (count === 0) warnOfWildcard(context.io, prefix);
   if (count > 0 && !await confirmed(context, explanation)) return ExitCode.notFound;
   const field = jsonField("prefix", bytesOf(prefix));
+  const stop = new AbortController();
+  void context.io.interrupted?.().then(() => stop.abort());
   try {
-    const deleted = await client.deleteAll(bytesOf(prefix));
+    const deleted = await client.deleteAll(bytesOf(prefix), { signal: stop.signal });
     printOutcome(context, { ...field, deleted }, `${deleted} deleted\n`);
     return ExitCode.done;
   } catch (error) {

@@ -223,6 +223,7 @@ async function runCommand(
   ) => {
     const client = shared?.client ?? await connect({ ...config, tls }, addresses, command.isShortLived);
     if (shared === undefined) clients.push(client);
+    if (io.signal?.aborted) client.close();
     if ("db" in typed) await (await import("./keyspace/stored.ts")).checkDatabaseFlag(client, flags);
     return client;
   };
@@ -232,10 +233,13 @@ async function runCommand(
     run: (name, words, io, session) => runCommand(name, words, io, connect, session),
     help: commandHelp,
   };
+  const closeClients = () => clients.forEach((client) => client.close());
+  io.signal?.addEventListener("abort", closeClients);
   try {
+    io.signal?.throwIfAborted();
     return await command.run({ io, args, flags, typed, config, connect: open, commands });
   } finally {
-    for (const client of clients) client.close();
+    closeClients();
   }
 }
 

@@ -10,7 +10,7 @@ export const shellCommand: Command = {
   usage: "shell [flags]",
   description: `Reads commands line by line, without "kv" before them: get KEY, put KEY VALUE, list PREFIX and
 others. help lists them, exit leaves, and "# " begins a comment. At a terminal, Tab completes
-commands, flags and keys, and Ctrl-R searches the history.
+commands, flags and keys, Ctrl-R searches the history, and Ctrl-C stops a command.
 
 select N, or --db, makes get, list, count and watch read that Redis database. Commands that write
 are then refused: they work only on database 0.
@@ -22,7 +22,12 @@ of a write failed, and otherwise that of the last command.`,
   flags: [...clientFlags, databaseFlag],
   async run({ io, flags, config, connect, commands }) {
     const db = databaseOf(flags);
-    const shell = new Shell({ client: await connect(), config, addresses: flags.text("addr") }, commands, db);
+    const shell = new Shell(
+      { client: await connect(), config, addresses: flags.text("addr") },
+      connect,
+      commands,
+      db,
+    );
     if (!io.stdinIsTerminal) return await runScript(shell, scriptLines(io), io);
     return await (await import("./shell/terminal.ts")).runTerminal(shell, io);
   },

@@ -91,7 +91,7 @@ async function planOf({ args, io }: Context): Promise<Plan> {
   const plan: Plan = { conditions: [], gets: [], writes: [] };
   let hasReadInput = false;
   const valueOf = async (word: string) => {
-    if (word !== "-" || io.isLineByLine) return bytesOf(word);
+    if (word !== "-" || io.isDashText) return bytesOf(word);
     if (hasReadInput) throw new UsageError("only one VALUE can be -: there is one standard input");
     hasReadInput = true;
     return await readValue(io);

@@ -167,15 +167,15 @@ async function run(
   if (lines === undefined && !io.stdinIsTerminal) return await done;
   const addresses = masters.join(",");
   // The shell is the operator's, and no change of the password shuts it out.
-  const client =
+  const open = async () =>
     await (credentials ? connectAsServer(addresses, config, credentials) : connect(addresses, config.tls));
-  const shell = new Shell({ client, config, addresses }, commands);
+  const shell = new Shell({ client: await open(), config, addresses }, open, commands);
   try {
     if (lines !== undefined) return await Promise.race([done, runScript(shell, lines, io)]);
     io.err("Type help to see all commands.");
     const { runTerminal } = await import("./shell/terminal.ts");
     return await Promise.race([done, runTerminal(shell, ignoringOutputErrors(io))]);
   } finally {
-    client.close();
+    shell.session.client.close();
   }
 }

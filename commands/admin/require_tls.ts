@@ -18,7 +18,7 @@ export async function requireTls(context: Context): Promise<number> {
   let ring = await admin.requireTls();
   const untilMs = systemClock.monotonicMs() + WAIT_MS;
   while (tlsStageOf(ring) === "ending") {
-    if (systemClock.monotonicMs() > untilMs) {
+    if (systemClock.monotonicMs() > untilMs || context.io.signal?.aborted) {
       const what = "the transition to TLS has ended, but the secrets are not renewed yet";
       throw new KvError("outcome-unknown", `${what}. The cluster goes on with that: see kv status`);
     }

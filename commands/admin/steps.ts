@@ -46,6 +46,7 @@ export async function untilDone<T>(
   for (;;) {
     let seen: T;
     try {
+      io.signal?.throwIfAborted();
       seen = await poll();
     } catch (error) {
       const what = "the change has begun; kv status shows whether it is done";

@@ -28,7 +28,10 @@ export async function verify(context: Context, url: string | undefined): Promise
   const { from, to, bases, bytes, problems, needsBase } = await verifyArchive(catalog, since.cut, {
     pacer: new Pacer(systemClock, SLICE_MS),
     newScratch: () => new ScratchFile(() => openNameless()),
-    progress: (share, keys) => bar.show(share, keys),
+    progress: (share, keys) => {
+      io.signal?.throwIfAborted();
+      bar.show(share, keys);
+    },
   });
   bar.end();
   for (const problem of problems) io.err(problem);

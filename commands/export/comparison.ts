@@ -83,7 +83,7 @@ async function readBoth(
     add: (key: Key) => void,
   ) {
     for await (const keys of groups) {
-      signal?.throwIfAborted();
+      (signal ?? io.signal)?.throwIfAborted();
       if (isOver) return;
       for (const key of keys) {
         add(key);

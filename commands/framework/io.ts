@@ -13,12 +13,22 @@ export interface Io {
   readonly stdinIsTerminal: boolean;
   /** The width of the terminal that shows standard output; undefined for a pipe or a file. */
   readonly columns?: number | undefined;
-  /** True in kv's shell, where each result takes one line, and the command must not read standard input. */
+  /** True in kv's shell, where each result takes one line, and standard input is not a stream of data. */
   readonly isLineByLine?: boolean;
   /** Replaces the progress line; "" clears it. Undefined if standard error is not a terminal. */
   progress?(text: string): void;
-  /** Resolves when the user types Ctrl-C in the shell. Elsewhere it is undefined, and Ctrl-C is a signal. */
+  /** True if a VALUE of `-` is that text, and does not stand for standard input. */
+  readonly isDashText?: boolean;
+  /**
+   * Resolves when the user types Ctrl-C in the shell. A command that calls it finishes by itself then. Elsewhere it is
+   * undefined, and Ctrl-C is a signal.
+   */
   interrupted?(): Promise<void>;
+  /**
+   * Aborts at any other Ctrl-C in the shell. The command's clients are closed then, so only long work that needs no
+   * client must look at it.
+   */
+  readonly signal?: AbortSignal;
   /** Reports that a conditional write did not happen. A script fails then, even if later commands succeed. */
   conditionFailed?(): void;
   /** Writes to standard output. Throws if the disk is full or the pipe is closed. */
@@ -62,7 +72,7 @@ function writeAll(stream: { writeSync(bytes: Uint8Array): number }, bytes: Uint8
 }
 
 /** The exit code when a second signal ends the process at once. Shells report the same code after Ctrl-C. */
-const KILLED = 130;
+export const KILLED = 130;
 
 /**
  * Resolves at the first of these signals; a second one ends the process at once. In the shell it resolves at Ctrl-C.
@@ -92,6 +102,7 @@ export function stopSignal<S extends Deno.Signal>(
 
 /** Reads all of standard input as a value. It fails beyond the largest value size, because the input may be endless. */
 export async function readValue(io: Io): Promise<Uint8Array> {
+  if (io.isLineByLine) io.err("Type or paste the value, and press Enter:");
   const parts: Uint8Array[] = [];
   let length = 0;
   for await (const piece of io.stdin()) {

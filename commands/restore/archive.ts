@@ -25,7 +25,10 @@ export async function downloadMoment(
   }
   using bar = new Bar(io, 1);
   try {
-    const progress = (share: number, keys: number) => bar.show(share, keys, " read");
+    const progress = (share: number, keys: number) => {
+      io.signal?.throwIfAborted();
+      bar.show(share, keys, " read");
+    };
     return await readMoment(catalog, moment, { ...workspace, progress });
   } catch (cause) {
     if (!(cause instanceof DiskError)) throw cause;

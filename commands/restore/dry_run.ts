@@ -55,6 +55,7 @@ async function readSides(restore: Restore, scratch: ScratchFile): Promise<Sides>
   using bar = new Bar(io, isEverything(scope) ? summary.keys + restore.presentKeys : 0);
   let compared = 0;
   const add = (side: Fingerprints, entry: SavedKey) => {
+    io.signal?.throwIfAborted();
     side.add(entry);
     if (entry.part?.isLast === false) return;
     compared++;

@@ -37,7 +37,10 @@ export interface RestoreOptions extends LoadOptions {
 /** Reads and checks all of the saved data, and returns its summary. It needs no cluster. */
 export async function checkSaved({ io, scope }: RestoreOptions, saved: SavedData): Promise<Summary> {
   using bar = new Bar(io, 0);
-  return await saved.check(scope, (keys) => bar.show(keys, keys, " checked"));
+  return await saved.check(scope, (keys) => {
+    io.signal?.throwIfAborted();
+    bar.show(keys, keys, " checked");
+  });
 }
 
 /** A restore that has passed its checks, and has written nothing yet. */

@@ -4,7 +4,7 @@ import { hasSecret } from "./secrets.ts";
 import { quietly } from "../../core/platform/errors.ts";
 import { fileLines } from "../../core/platform/text_input.ts";
 
-export const LINES_MAX = 1000;
+const LINES_MAX = 1000;
 /** Longer lines are pasted data, which would slow down each start. */
 const LINE_LENGTH_MAX = 16_384;
 
@@ -19,7 +19,7 @@ export function historyPath(env: (name: string) => string | undefined): string |
   return home ? `${home}/.local/state/kv/history` : undefined;
 }
 
-export function isKept(line: string): boolean {
+function isKept(line: string): boolean {
   return line.trim() !== "" && line.length <= LINE_LENGTH_MAX && !hasSecret(line);
 }
 

@@ -5,6 +5,7 @@ import type { Io } from "../framework/io.ts";
 import { findName, unknownCommand } from "../framework/names.ts";
 import { checkDatabaseExists, parseDatabase } from "../keyspace/stored.ts";
 import { splitWords, type Word } from "./words.ts";
+import type { Client } from "../../core/client/api.ts";
 
 /** The commands that the shell does not offer. They run servers, or need standard input or output for themselves. */
 const OUTSIDE_ONLY = [
@@ -22,6 +23,8 @@ const OUTSIDE_ONLY = [
 ];
 /** The commands that work only on the keys of database 0. */
 const DATABASE_0_ONLY = ["put", "del", "add", "txn", "dump", "explain"];
+/** The commands that read a VALUE of `-` from standard input. */
+const READS_VALUES = ["put", "txn"];
 /** The shell's own commands, with their usage and summary. */
 const BUILT_IN = {
   select: ["select N", "read Redis database N from now on"],
@@ -37,9 +40,24 @@ export type LineResult = number | "exit" | "blank";
 export class Shell {
   readonly names: readonly string[];
 
-  /** Creates a shell. `db` is the selected database, which is the default of --db. */
-  constructor(readonly session: Session, readonly commands: Commands, public db: number = 0) {
+  /**
+   * Creates a shell.
+   *
+   * @param connect opens another client like that of the session
+   * @param db the selected database, which is the default of --db
+   */
+  constructor(
+    public session: Session,
+    private readonly connect: () => Promise<Client>,
+    readonly commands: Commands,
+    public db: number = 0,
+  ) {
     this.names = [...commands.names.filter((name) => !OUTSIDE_ONLY.includes(name)), ...Object.keys(BUILT_IN)];
+  }
+
+  /** Replaces the session's client, after that was closed to stop a command. */
+  async reconnect(): Promise<void> {
+    this.session = { ...this.session, client: await this.connect() };
   }
 
   /** Runs one line. Rejects with {@link UsageError} if it is malformed, and with the errors of its command. */
@@ -72,7 +90,9 @@ export class Shell {
       );
     }
     if (this.db !== 0 && command.flags.some((flag) => flag.name === "db")) typed.unshift(`--db=${this.db}`);
-    return await this.commands.run(name, typed, { ...io, isLineByLine: true }, this.session);
+    // The standard input of a script is the script.
+    const isDashText = !io.stdinIsTerminal || !(READS_VALUES.includes(name) && hasBareDash(rest));
+    return await this.commands.run(name, typed, { ...io, isLineByLine: true, isDashText }, this.session);
   }
 
   #nameOf(typed: string): string {
@@ -97,6 +117,16 @@ export class Shell {
 \\n \\t \\r \\" \\' \\\\ and \\xHH (a byte). "# " begins a comment.
 `;
   }
+}
+
+/** Whether the line has a `-` without quotes. Throws {@link UsageError} if it also has one in quotes. */
+function hasBareDash(words: readonly Word[]): boolean {
+  const dashes = words.filter(({ text }) => text === "-");
+  if (dashes.every(({ isQuoted }) => isQuoted)) return false;
+  if (dashes.every(({ isQuoted }) => !isQuoted)) return true;
+  throw new UsageError(
+    'the line has both - and "-": quote all to store a dash, or none to be asked for the value',
+  );
 }
 
 /**

@@ -1,14 +1,14 @@
-/** The shell at a terminal: prompt, completion, history and its search. */
+/** The shell at a terminal: it reads an entry, runs its lines, and stops them at Ctrl-C. */
 
-import process from "node:process";
-import { createInterface, type Interface } from "node:readline";
-import { ExitCode } from "../framework/command.ts";
-import { bytesOf, type Io, oneWord } from "../framework/io.ts";
-import { listKeys } from "../keyspace/stored.ts";
-import { History, historyPath, isKept, LINES_MAX } from "./history.ts";
+import { complete } from "./completion.ts";
+import { readEntry, type Terminal } from "./editor.ts";
+import { History, historyPath } from "./history.ts";
 import type { Shell } from "./lines.ts";
-import { settingFlags } from "../../core/platform/config.ts";
-import { messageOf } from "../../core/platform/errors.ts";
+import { openTerminal } from "./tty.ts";
+import { ExitCode, exitCodeOf } from "../framework/command.ts";
+import { type Io, KILLED } from "../framework/io.ts";
+import { KvError, messageOf } from "../../core/platform/errors.ts";
+import { countOf } from "../../core/platform/quantities.ts";
 import { environment } from "../../core/platform/system.ts";
 
 export const OPENING = `This is a distributed key value system.
@@ -21,160 +21,116 @@ function promptOf({ db }: Shell): string {
   return db === 0 ? PROMPT : PROMPT.replace("$", () => `[${db}]$`);
 }
 
-/** Runs until `exit` or Ctrl-D; resolves with the exit code. */
+/** Runs at the terminal of this process until `exit` or Ctrl-D; resolves with the exit code. */
 export async function runTerminal(shell: Shell, io: Io): Promise<number> {
-  const history = new History(historyPath(environment));
-  const lines = history.load();
-  /** Interrupts the running command. Undefined if none is running, or it cannot be interrupted. */
-  let interrupt: (() => void) | undefined;
-  const readline = openReadline(
-    shell,
-    lines,
-    () => interrupt === undefined ? dropLine(readline) : interrupt(),
-  );
-  const search = new Search(readline, lines, shell);
-  const interrupted = () => new Promise<void>((resolve) => interrupt = resolve);
-  let closed = false;
-  const stdin = () => answer(readline);
-  readline.on("close", () => {
-    // Ctrl-D prints nothing. The next output needs a line of its own.
-    if (!closed) io.err("");
-    closed = true;
-  });
+  using terminal = openTerminal(io);
+  return await converse(shell, io, terminal, new History(historyPath(environment)));
+}
+
+/** Does the work of {@link runTerminal}, at any terminal. */
+export async function converse(shell: Shell, io: Io, terminal: Terminal, file: History): Promise<number> {
+  const history = file.load();
+  const aids = { history, complete: (line: string) => complete(shell, line) };
   io.out(OPENING);
-  readline.prompt();
-  for await (const typed of readline) {
-    const line = search.meant(typed);
-    if (line !== typed) io.out(`${promptOf(shell)}${line}\n`);
-    if (history.append(line)) lines.push(line);
-    try {
-      if (await shell.run(line, { ...io, interrupted, stdin }) === "exit") break;
-    } catch (error) {
-      io.err(messageOf(error));
+  for (;;) {
+    const entry = await readEntry(terminal, promptOf(shell), aids);
+    if (entry === "ended") return ExitCode.done;
+    if (entry === "interrupted") {
+      io.err("(type exit or Ctrl-D to leave)");
+      continue;
     }
-    interrupt = undefined;
-    readline.setPrompt(promptOf(shell));
-    // Lines that were typed before Ctrl-D still run.
-    if (!closed) readline.prompt();
+    const lines = entry.text.trimEnd().split("\n");
+    for (const [i, line] of lines.entries()) {
+      if (file.append(line)) history.push(line);
+      const end = await new Job(shell, io, terminal).run(line);
+      if (end === "exit") return ExitCode.done;
+      if (end === "stuck") return KILLED;
+      if (end === "done") continue;
+      const left = lines.length - i - 1;
+      if (left > 0) io.err(`not run: ${countOf(left, "more line")}`);
+      break;
+    }
   }
-  closed = true;
-  readline.close();
-  return ExitCode.done;
-}
-
-/** Reads one more line as the standard input of a command that asks for confirmation. */
-async function* answer(readline: Interface): AsyncGenerator<Uint8Array> {
-  const line = await new Promise<string>((resolve) => {
-    readline.once("close", () => resolve(""));
-    readline.question("", resolve);
-  });
-  yield new TextEncoder().encode(line);
-}
-
-function openReadline(shell: Shell, lines: readonly string[], onInterrupt: () => void): Interface {
-  const readline = createInterface({
-    input: process.stdin,
-    output: process.stdout,
-    terminal: true,
-    prompt: promptOf(shell),
-    history: lines.toReversed(),
-    historySize: LINES_MAX,
-    completer: (line: string, done: (error: null, result: [string[], string]) => void) => {
-      complete(shell, line).then((result) => done(null, result), () => done(null, [[], line]));
-    },
-  });
-  readline.on("SIGINT", onInterrupt);
-  readline.on("history", (recalled: string[]) => isKept(recalled[0] ?? "") || recalled.shift());
-  return readline;
-}
-
-/** Handles Ctrl-C at the prompt. As in other shells, it drops the line and does not exit. */
-function dropLine(readline: Interface): void {
-  readline.write(null, { ctrl: true, name: "e" });
-  readline.write(null, { ctrl: true, name: "u" });
-  process.stdout.write("^C (type exit or Ctrl-D to leave)\n");
-  readline.prompt();
-}
-
-const KEYS_SHOWN_MAX = 50;
-const KEYS_WAIT_MS = 1000;
-
-/** The completions of the line's last word, and that word. */
-async function complete(
-  { names, commands, db, session: { client } }: Shell,
-  line: string,
-): Promise<[string[], string]> {
-  const last = /\S*$/.exec(line)![0];
-  const [name, ...rest] = line.trimStart().split(/\s+/);
-  const matching = (words: readonly string[]) =>
-    words.filter((word) => word.startsWith(last)).map((word) => `${word} `);
-  if (rest.length === 0) return [matching(names), last];
-  if (name === "help") return [matching(names), last];
-  const { flags, choices, usage } = await commands.load(name!);
-  const flagNames = [...flags.map((flag) => flag.name), ...settingFlags(name!)];
-  if (last.startsWith("--")) return [matching(flagNames.map((flag) => `--${flag}`)), last];
-  if (choices !== undefined && rest.length === 1) return [matching(choices), last];
-  if (!/KEY|PREFIX/.test(usage) || (rest.length > 1 && name === "put")) return [[], last];
-  const keys: string[] = [];
-  const options = { keysOnly: true, limit: KEYS_SHOWN_MAX, timeoutMs: KEYS_WAIT_MS };
-  for await (const { key } of listKeys(client, db, bytesOf(last), options)) keys.push(oneWord(key));
-  return [keys.filter((key) => !key.startsWith('"')), last];
 }
 
 /**
- * The history search of Ctrl-R. The prompt shows the latest line that contains what is typed from then on. Ctrl-R again
- * searches further back, Enter runs the line, and Escape ends the search.
+ * One line while it runs. Each Ctrl-C takes the next step that is left:
+ *
+ * 1. A command that has called `Io.interrupted` is asked to finish.
+ * 2. `Io.signal` aborts, and the command's connections are closed, as if its process had ended.
+ * 3. The shell exits, since a prompt would claim that nothing runs.
  */
-class Search {
-  #isOn = false;
-  /** The number of newer matches that are skipped. */
-  #skipped = 0;
-  #found: string | undefined;
+class Job {
+  #finish: PromiseWithResolvers<void> | undefined;
+  readonly #abort = new AbortController();
+  readonly #stuck = Promise.withResolvers<"stuck">();
+  #isInterrupted = false;
+  #printedLines = 0;
 
-  constructor(
-    private readonly readline: Interface,
-    private readonly lines: readonly string[],
-    private readonly shell: Shell,
-  ) {
-    process.stdin.on(
-      "keypress",
-      (_text: string, key: { readonly ctrl: boolean; readonly name?: string }) => this.#pressed(key),
-    );
-  }
+  constructor(private readonly shell: Shell, private readonly io: Io, private readonly terminal: Terminal) {}
 
-  /** Returns the line to run: the one that the search has found, or else the one that was typed. */
-  meant(typed: string): string {
-    const line = this.#found ?? typed;
-    this.#found = undefined;
-    return line;
-  }
-
-  #pressed({ ctrl, name }: { readonly ctrl: boolean; readonly name?: string }): void {
-    if (ctrl && name === "r") {
-      this.#skipped = this.#isOn ? this.#skipped + 1 : 0;
-      this.#isOn = true;
-      this.#show();
-    } else if (this.#isOn && (name === "return" || name === "enter")) this.#end();
-    else if (this.#isOn && (name === "escape" || ctrl)) {
-      this.#found = undefined;
-      this.#end();
-      this.readline.prompt(true);
-    } else if (this.#isOn) {
-      this.#skipped = 0;
-      this.#show();
+  async run(line: string): Promise<"done" | "interrupted" | "exit" | "stuck"> {
+    const { shell, io, terminal: { keyboard } } = this;
+    if (keyboard.takeInterrupt()) {
+      io.err("^C\ninterrupted: nothing was done");
+      return "interrupted";
     }
+    keyboard.onInterrupt = () => this.#interrupt();
+    try {
+      const result = await Promise.race([shell.run(line, this.#commandIo()), this.#stuck.promise]);
+      if (result === "exit" || result === "stuck") return result;
+    } catch (error) {
+      io.progress?.("");
+      io.err(this.#explain(error));
+    } finally {
+      keyboard.onInterrupt = undefined;
+    }
+    if (this.#abort.signal.aborted) await shell.reconnect();
+    return this.#isInterrupted ? "interrupted" : "done";
   }
 
-  #end(): void {
-    this.#isOn = false;
-    this.readline.setPrompt(promptOf(this.shell));
+  #commandIo(): Io {
+    return {
+      ...this.io,
+      signal: this.#abort.signal,
+      interrupted: () => (this.#finish ??= Promise.withResolvers()).promise,
+      stdin: () => this.#answer(),
+      out: (text) => {
+        if (typeof text === "string") this.#printedLines += text.split("\n").length - 1;
+        this.io.out(text);
+      },
+    };
   }
 
-  #show(): void {
-    const wanted = this.readline.line;
-    const found = this.lines.filter((line) => line.includes(wanted)).reverse();
-    this.#found = found[Math.min(this.#skipped, found.length - 1)];
-    this.readline.setPrompt(`(${this.#found ?? "no such line"}) search: `);
-    this.readline.prompt(true);
+  #interrupt(): void {
+    const isFirst = !this.#isInterrupted;
+    this.#isInterrupted = true;
+    this.io.progress?.("");
+    this.io.err("^C");
+    if (isFirst && this.#finish !== undefined) return this.#finish.resolve();
+    if (this.#abort.signal.aborted) return this.#stuck.resolve("stuck");
+    this.#abort.abort(new KvError("unavailable", "interrupted"));
+    this.shell.session.client.close();
+  }
+
+  /** Returns the message for the command's error. One that has changed something says itself how far it got. */
+  #explain(error: unknown): string {
+    if (!this.#isInterrupted) return messageOf(error);
+    if (exitCodeOf(error) !== ExitCode.unavailable) return `interrupted: ${messageOf(error)}`;
+    if (this.#printedLines === 0) return "interrupted: nothing was done";
+    return `interrupted after ${countOf(this.#printedLines, "line")} of output`;
+  }
+
+  /** Reads one more entry as the standard input of a command that asks for a confirmation or a value. */
+  async *#answer(): AsyncGenerator<Uint8Array> {
+    const { keyboard } = this.terminal;
+    keyboard.onInterrupt = undefined;
+    const entry = await readEntry(this.terminal, "");
+    keyboard.onInterrupt = () => this.#interrupt();
+    if (typeof entry === "string") {
+      this.#isInterrupted = true;
+      throw new KvError("unavailable", "there was no answer");
+    }
+    yield new TextEncoder().encode(entry.text);
   }
 }

@@ -349,7 +349,7 @@ export async function shellAtTerminal(
     await Promise.all([child.status, reading]);
   }
   // deno-lint-ignore no-control-regex
-  return shown.replaceAll(/\x1b\[[0-9;]*[A-Za-z]|\r/g, "");
+  return shown.replaceAll(/\x1b\[[0-9;?]*[A-Za-z]|\r/g, "");
 }
 
 /** Polls until `probe` returns a value. On a timeout it rejects, with the last error as the cause. */
