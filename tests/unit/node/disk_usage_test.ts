@@ -40,7 +40,8 @@ Deno.test("disk usage: writers wait for a slow compaction, so the files stay wit
   const sizes = { segmentBytes: MIB / 2, checkpointBytes: MIB, compactBytesMin: MIB / 2 };
   const { write, owner } = await store({ ...sizes, compactStepBytes: 16 << 10 });
   const keys = 40;
-  const boundBytes = 2 * keys * VALUE.length + 4 * sizes.checkpointBytes + sizes.compactBytesMin;
+  // The throttle acts on the write after the one that has passed its budget.
+  const boundBytes = (2 * keys + 5) * VALUE.length + 4 * sizes.checkpointBytes + sizes.compactBytesMin;
   for (let round = 0; round < 100; round++) {
     assertEquals(await write(keysOfRound(round, keys)), []);
     const usedBytes = owner.disk!.usedBytes(Infinity);

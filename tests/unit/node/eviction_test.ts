@@ -230,7 +230,8 @@ Deno.test("eviction: at the limit, only a script or function with allow-oom adds
       `redis.register_function{function_name='f', flags={'${flag}'}, callback=function(KEYS) ${body} end}`;
     assertMatch(await send(["EVAL", script, "1", "a"]), reply);
     assertMatch(await send(["EVALSHA", sha1Hex(script), "1", "b"]), reply);
-    assertMatch(await send(["FCALL", `${sha1Hex(library)}:F`, "1", "c"], [library]), reply);
+    // No library was loaded, so the empty stamp is current.
+    assertMatch(await send(["FCALL", `${sha1Hex(library)}@:F`, "1", "c"], [library]), reply);
   }
 });
 
