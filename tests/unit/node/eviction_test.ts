@@ -222,16 +222,19 @@ Deno.test("eviction: at the limit, only a script or function with allow-oom adds
   const { call, connect, run } = await cache(1, "noeviction");
   const send = (args: string[], scripts: string[] = []) =>
     run(connect().send("", { calls: [args], scripts }));
-  for (let i = 0; await call(`SET k${i} ${VALUE}`) === "OK"; i++) assert(i < 230);
   const body = "return redis.call('set', KEYS[1], 1)";
-  for (const [flag, reply] of [["allow-stale", /^OOM/], ["allow-oom", /^OK/]] as const) {
-    const script = `#!lua flags=${flag}\n${body}`;
-    const library = "#!lua name=l\n" +
-      `redis.register_function{function_name='f', flags={'${flag}'}, callback=function(KEYS) ${body} end}`;
+  const cases = [["stale", /^OOM/], ["oom", /^OK/]] as const;
+  const library = "#!lua name=l\n" +
+    cases.map(([name]) =>
+      `redis.register_function{function_name='${name}', flags={'allow-${name}'}, callback=function(KEYS) ${body} end}`
+    ).join("\n");
+  await send(["FUNCTION", "libraries", "append", library]);
+  for (let i = 0; await call(`SET k${i} ${VALUE}`) === "OK"; i++) assert(i < 230);
+  for (const [name, reply] of cases) {
+    const script = `#!lua flags=allow-${name}\n${body}`;
     assertMatch(await send(["EVAL", script, "1", "a"]), reply);
     assertMatch(await send(["EVALSHA", sha1Hex(script), "1", "b"]), reply);
-    // No library was loaded, so the empty stamp is current.
-    assertMatch(await send(["FCALL", `${sha1Hex(library)}@:F`, "1", "c"], [library]), reply);
+    assertMatch(await send(["FCALL", `${sha1Hex(library)}:${name}`, "1", "c"], [library]), reply);
   }
 });
 
