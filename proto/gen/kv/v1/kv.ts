@@ -59,6 +59,10 @@ export enum OperationKind {
   TRANSACTION = 5,
   /** READ_TRANSACTION - The same for a TxnRequest without writes. */
   READ_TRANSACTION = 6,
+  /** EXPIRE - Gives an existing string the TTL `ttl_ms`, or none if that is 0, and a new version. From ring level 10. */
+  EXPIRE = 7,
+  /** PUT_KEEPING_TTL - A put that leaves the key's expiry as it is. From ring level 10. */
+  PUT_KEEPING_TTL = 8,
 }
 
 export interface ErrorDetail {
@@ -311,7 +315,11 @@ export interface ListRequest {
     | boolean
     | undefined;
   /** For kv's tools, with `types`: longer pages, in which a collection without pages has its stored row as its value. */
-  roots?: boolean | undefined;
+  roots?:
+    | boolean
+    | undefined;
+  /** List from the highest key down. The reply's `next` is then the `until` of the next page. From ring level 10. */
+  reverse?: boolean | undefined;
 }
 
 export interface ListedEntry {
@@ -2443,6 +2451,7 @@ function createBaseListRequest(): ListRequest {
     types: undefined,
     withoutWaiters: undefined,
     roots: undefined,
+    reverse: undefined,
   };
 }
 
@@ -2473,6 +2482,9 @@ export const ListRequest = {
     }
     if (message.roots !== undefined) {
       writer.uint32(64).bool(message.roots);
+    }
+    if (message.reverse !== undefined) {
+      writer.uint32(72).bool(message.reverse);
     }
     return writer;
   },
@@ -2552,6 +2564,13 @@ export const ListRequest = {
           }
 
           message.roots = reader.bool();
+          continue;
+        case 9:
+          if (tag !== 72) {
+            break;
+          }
+
+          message.reverse = reader.bool();
           continue;
       }
       reader.skip(tag);
