@@ -22,7 +22,7 @@ import { excerpt, jsonField } from "../core/platform/text.ts";
 
 const ttlFlag = flag("ttl DURATION", "expire the key after this duration, such as 30s, 1h30m or 2d");
 
-const ifVersionFlag = flag(
+export const ifVersionFlag = flag(
   "if-version N",
   "write only if the value still has this version; kv get KEY --output json shows the version",
   { min: 1 },
@@ -55,11 +55,16 @@ In kv shell, - asks for the value at a terminal. In quotes, or in a script, it i
     flag("if-absent", "write only if the key does not exist"),
     ifVersionFlag,
     ttlFlag,
+    flag("keep-ttl", "leave the key's expiry as it is; otherwise a put without --ttl removes it"),
   ],
   async run(context) {
     const { io, args, flags, connect } = context;
     const [key, typed] = args as [string, string];
-    const options = { ...writeOptions(flags), ...ttlOptions(flags) };
+    const keepTtl = flags.boolean("keep-ttl");
+    if (keepTtl && flags.text("ttl") !== undefined) {
+      throw new UsageError("--keep-ttl and --ttl cannot be combined: give one of them");
+    }
+    const options = { ...writeOptions(flags), ...ttlOptions(flags), keepTtl };
     const value = typed === "-" && !io.isDashText ? await readValue(io) : bytesOf(typed);
     const client = await connect();
     return report(context, key, await client.put(bytesOf(key), value, options));
@@ -162,7 +167,7 @@ function ttlOptions(flags: FlagValues): TtlOptions {
   return ttlMs === undefined ? {} : { ttlMs };
 }
 
-function writeOptions(flags: FlagValues): WriteOptions {
+export function writeOptions(flags: FlagValues): WriteOptions {
   const ifVersion = flags.integer("if-version");
   if (flags.boolean("if-absent") && ifVersion !== undefined) {
     throw new UsageError("--if-absent and --if-version cannot be combined: give one of them");
@@ -172,7 +177,7 @@ function writeOptions(flags: FlagValues): WriteOptions {
 }
 
 /** Prints the result of a write; returns the exit code. */
-function report(context: Context, key: string, result: WriteResult): number {
+export function report(context: Context, key: string, result: WriteResult): number {
   const { outcome, version } = result;
   if (outcome === "condition-failed") context.io.conditionFailed?.();
   printOutcome(context, { ...keyField(key), outcome, version }, outcomeText(result) + "\n");

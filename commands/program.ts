@@ -33,6 +33,8 @@ export const COMMANDS: ReadonlyMap<string, () => Promise<Command>> = new Map([
   ["put", async () => (await import("./keys.ts")).putCommand],
   ["del", async () => (await import("./keys.ts")).delCommand],
   ["add", async () => (await import("./keys.ts")).addCommand],
+  ["ttl", async () => (await import("./ttl.ts")).ttlCommand],
+  ["expire", async () => (await import("./ttl.ts")).expireCommand],
   ["txn", async () => (await import("./txn.ts")).txnCommand],
   ["list", async () => (await import("./listing.ts")).listCommand],
   ["count", async () => (await import("./listing.ts")).countCommand],

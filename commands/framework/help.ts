@@ -36,6 +36,7 @@ Run it
 Use it
   shell                      run commands interactively, or from a script
   get, put, del, add, txn    read and write keys
+  ttl, expire                read and change when a key expires
   list, count, watch, dump   work on many keys
 
 Operate it

@@ -65,6 +65,11 @@ export interface WriteOptions extends CallOptions {
   readonly ifVersion?: number;
 }
 
+export interface PutOptions extends WriteOptions, TtlOptions {
+  /** Leave the key's expiry as it is. It cannot be combined with `ttlMs`. */
+  readonly keepTtl?: boolean;
+}
+
 export interface Versioned {
   readonly value: Uint8Array;
   /** The LSN of the write that made the value. It increases with every write of the key. */
@@ -260,6 +265,8 @@ export interface ListOptions extends CallOptions {
   readonly limit?: number;
   /** Leave the values empty. */
   readonly keysOnly?: boolean;
+  /** List from the highest key down. `after` then starts below its key. */
+  readonly reverse?: boolean;
   /** Whether to list the keys that are not strings too, such as hashes and sets. */
   readonly collections?: boolean;
   /** For kv's own tools: a small collection may have its stored form as its value. That form is not stable. */
@@ -526,13 +533,15 @@ export interface Admin {
 export interface Client {
   /** Reads a key. Resolves with undefined if the key has no value. */
   get(key: Key, options?: GetOptions): Promise<Versioned | undefined>;
-  put(key: Key, value: Value, options?: WriteOptions & TtlOptions): Promise<WriteResult>;
+  put(key: Key, value: Value, options?: PutOptions): Promise<WriteResult>;
   delete(key: Key, options?: WriteOptions): Promise<WriteResult>;
   /**
    * Atomically adds to a decimal integer. A key without a value counts as 0. Rejects with "invalid" if the value is not
    * an integer, or the sum is beyond `Number.MAX_SAFE_INTEGER`. `ttlMs` runs from the first add.
    */
   add(key: Key, by?: number, options?: TtlOptions): Promise<Sum>;
+  /** Gives a string this TTL, or none if it is undefined. The outcome is "not-found" if the key has no value. */
+  expire(key: Key, ttlMs: number | undefined, options?: WriteOptions): Promise<WriteResult>;
 
   /**
    * Runs `work` as one strictly serializable transaction, again after each conflict, and resolves with the result of its

@@ -15,6 +15,7 @@ import type {
   ListOptions,
   Lock,
   LockOptions,
+  PutOptions,
   SnapshotSink,
   Sum,
   TransactionWork,
@@ -29,6 +30,7 @@ import { deleteAll, putAll } from "./bulk.ts";
 import { browse, describe, killScripts, pauseExpiry, scan, sizes, usage } from "./databases.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { fill } from "./fill.ts";
+import { checkLevel } from "./level.ts";
 import { count, list } from "./listing.ts";
 import type { CallContext } from "./owners.ts";
 import { Locks } from "./lock.ts";
@@ -126,8 +128,37 @@ class KvClient implements Client {
     return this.#unlessFull(() => this.#run(OperationKind.GET, key, NO_VALUE, options));
   }
 
-  put(key: Key, value: Value, options?: WriteOptions & TtlOptions): Promise<WriteResult> {
+  put(key: Key, value: Value, options?: PutOptions): Promise<WriteResult> {
+    if (options?.keepTtl) return this.#putKeepingTtl(key, value, options);
     return this.#unlessFull(() => this.#run(OperationKind.PUT, key, value, options));
+  }
+
+  async #putKeepingTtl(key: Key, value: Value, options: PutOptions): Promise<WriteResult> {
+    if (options.ttlMs !== undefined) {
+      throw new KvError("invalid", "keepTtl and ttlMs cannot be combined: give one of them");
+    }
+    return await this.#writeAtLevel("keeping a TTL", OperationKind.PUT_KEEPING_TTL, key, value, options);
+  }
+
+  expire(key: Key, ttlMs: number | undefined, options: WriteOptions = {}): Promise<WriteResult> {
+    const withTtl = ttlMs === undefined ? options : { ...options, ttlMs };
+    return this.#writeAtLevel("changing a TTL", OperationKind.EXPIRE, key, NO_VALUE, withTtl);
+  }
+
+  /** Runs a write that the previous release lacks, once the ring shows that all servers have it. */
+  async #writeAtLevel(
+    what: string,
+    kind: OperationKind,
+    key: Key,
+    value: Value,
+    options: WriteOptions & TtlOptions,
+  ): Promise<WriteResult> {
+    const { clock } = this.options;
+    const [keyBytes, bytes] = [bytesOf(key), bytesOf(value)];
+    const deadlineMs = clock.monotonicMs() + this.#timeoutOf(options);
+    checkLevel(this.#source.current ?? await this.ring(options), what);
+    const timeoutMs = Math.max(1, deadlineMs - clock.monotonicMs());
+    return await this.#unlessFull(() => this.#run(kind, keyBytes, bytes, { ...options, timeoutMs }));
   }
 
   delete(key: Key, options?: WriteOptions): Promise<WriteResult> {
@@ -167,14 +198,21 @@ class KvClient implements Client {
   }
 
   list(prefix: Key, options: ListOptions = {}): AsyncIterable<Listed> {
-    const { after, limit = Infinity, keysOnly = false, partial = false, collections = false, roots = false } =
-      options;
+    const { after, limit = Infinity, reverse = false } = options;
+    const { keysOnly = false, partial = false, collections = false, roots = false } = options;
     if (!(limit >= 0)) throw new KvError("invalid", `limit ${limit} is not a number of keys`);
-    const range = rangeOfPrefix(prefix);
-    const next = after === undefined ? range.from : Buffer.concat([boundOf(after, "after"), ZERO]);
-    const from = Buffer.compare(next, range.from) > 0 ? next : range.from;
-    const settings = { limit: Math.floor(limit), keysOnly, partial, collections, roots, hides: isTicket };
-    return list(this.#context(options), { ...range, from }, settings, options.signal);
+    const whole = rangeOfPrefix(prefix);
+    const range = after === undefined ? whole : rangeAfter(whole, boundOf(after, "after"), reverse);
+    const settings = {
+      limit: Math.floor(limit),
+      keysOnly,
+      partial,
+      collections,
+      roots,
+      reverse,
+      hides: isTicket,
+    };
+    return list(this.#context(options), range, settings, options.signal);
   }
 
   count(prefix: Key, options?: CallOptions): Promise<number> {
@@ -399,6 +437,17 @@ function boundOf(key: Key, what: string): Uint8Array {
 
 function rangeOfPrefix(prefix: Key): Range {
   return rangeOf(boundOf(prefix, "the prefix"));
+}
+
+/** Returns the part of the range that a list has left after the key. */
+function rangeAfter({ from, until }: Range, key: Uint8Array, isReverse: boolean): Range {
+  if (!isReverse) {
+    const next = Buffer.concat([key, ZERO]);
+    return { from: Buffer.compare(next, from) > 0 ? next : from, until };
+  }
+  // An empty bound would be open. No key is below ZERO either.
+  const end = key.length === 0 ? ZERO : key;
+  return { from, until: until.length === 0 || Buffer.compare(end, until) < 0 ? end : until };
 }
 
 /** Returns `db` if it can be the number of a database, and throws otherwise. The servers check the upper limit. */

@@ -1,6 +1,7 @@
 /** Opens an internal client on the real network. */
 
 import type { Client } from "./api.ts";
+import { credentialsOf, type Login } from "./login.ts";
 import { openClient, type OpenOptions } from "./open.ts";
 import { certificatesIn } from "../tls/certificates.ts";
 import type { LogLevel } from "../platform/ports.ts";
@@ -15,6 +16,8 @@ export interface ConnectOptions extends Omit<OpenOptions, "log" | "certificates"
   readonly tls?: string;
   /** With it, the client also calls servers that have no TLS yet. */
   readonly transition?: TlsTransition | undefined;
+  /** An application's login. It takes the place of `token` and `password`. */
+  readonly login?: Login;
 }
 
 /**
@@ -22,8 +25,14 @@ export interface ConnectOptions extends Omit<OpenOptions, "log" | "certificates"
  * machine. The default is the environment variable KV_ADDR, or 127.0.0.1:9666. The process can exit only after `close`.
  */
 export function connect(addresses?: string, options: ConnectOptions = {}): Client {
-  const { tls = environment("KV_TLS"), logLevel = "warn", transition, ...others } = options;
+  const { tls = environment("KV_TLS"), logLevel = "warn", transition, login, ...others } = options;
   const log = stderrLog(logLevel, "kv");
   const certificates = certificatesIn(tls, { clock: systemClock, log }, transition);
-  return openClient(addresses, { ...others, log, certificates }, clientTransport);
+  try {
+    const credentials = login && credentialsOf(login, certificates && { isServer: certificates.namesServer });
+    return openClient(addresses, { ...others, ...credentials, log, certificates }, clientTransport);
+  } catch (error) {
+    certificates?.close();
+    throw error;
+  }
 }

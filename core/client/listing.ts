@@ -2,6 +2,7 @@
 
 import { Scope } from "./abort.ts";
 import type { Listed } from "./api.ts";
+import { checkLevel } from "./level.ts";
 import { askOwners, type CallContext, deadlineOf, waitForRing } from "./owners.ts";
 import { known } from "../platform/assert.ts";
 import type { KvError } from "../platform/errors.ts";
@@ -22,7 +23,7 @@ interface Cursor {
   readonly slots: readonly number[];
   /** The entries that have been received, but not yet yielded to the caller. */
   readonly entries: readonly Received[];
-  /** The first key of the next page; undefined after the last page. */
+  /** The bound at which the next page begins: its `from`, or in reverse its `until`. Undefined after the last page. */
   readonly next: Uint8Array | undefined;
 }
 
@@ -33,6 +34,7 @@ interface ListSettings {
   readonly partial: boolean;
   readonly collections?: boolean;
   readonly roots?: boolean;
+  readonly reverse?: boolean;
   /** The slots to list. Default: all. */
   readonly slots?: readonly number[];
   /** Tells which keys to leave out of the list. They do not count against the limit. */
@@ -42,7 +44,7 @@ interface ListSettings {
 /** The fields of a `ListRequest` that are the same for all owners and retries: all but the slots. */
 type Query = Omit<ListRequest, "slots">;
 
-/** Yields the entries of a key range in byte order, for `Client.list`. */
+/** Yields the entries of a key range in byte order or its reverse, for `Client.list`. */
 export async function* list(
   context: CallContext,
   range: Range,
@@ -68,7 +70,7 @@ export async function* list(
 
 /**
  * Fetches pages of keys from all owners, and yields their entries merged in byte order, an array at a time. A key is
- * held back until no owner's next page can have a smaller one.
+ * held back until no owner's next page can have an earlier one.
  */
 async function* mergedPages(
   context: CallContext,
@@ -77,10 +79,13 @@ async function* mergedPages(
 ): AsyncGenerator<Received[]> {
   let deadlineMs = deadlineOf(context);
   const ring = await waitForRing(context);
+  const { reverse = false } = settings;
+  if (reverse) checkLevel(ring, "a list in reverse");
+  const order = (a: Uint8Array, b: Uint8Array) => reverse ? Buffer.compare(b, a) : Buffer.compare(a, b);
   let cursors: Cursor[] = [{
     slots: settings.slots ?? [...ring.slots.keys()],
     entries: [],
-    next: range.from,
+    next: reverse ? range.until : range.from,
   }];
   let failure: KvError | undefined;
   for (let left = settings.limit; left > 0; deadlineMs = deadlineOf(context)) {
@@ -88,23 +93,25 @@ async function* mergedPages(
     const drained = cursors.filter((each) => !filled.includes(each));
     const share = Math.ceil(1.5 * left / Math.max(ring.nodes.length, 1)) + 2;
     const query = {
-      until: range.until,
+      ...range,
       limit: share > UINT32_MAX ? 0 : share,
       keysOnly: settings.keysOnly,
       ...settings.collections ? { types: true } : {},
       ...settings.roots ? { roots: true } : {},
+      ...reverse ? { reverse } : {},
     };
     const pages = await Promise.all(drained.map((cursor) => nextPages(context, cursor, query, deadlineMs)));
     failure ??= pages.find((page) => page.failure !== undefined)?.failure;
     if (failure !== undefined && !settings.partial) throw failure;
     cursors = [...filled, ...pages.flatMap((page) => page.cursors)];
-    const [end] = cursors.flatMap(({ next }) => next ?? []).sort(Buffer.compare);
-    const isReady = ({ entry: { key } }: Received) => end === undefined || Buffer.compare(key, end) < 0;
+    const [end] = cursors.flatMap(({ next }) => next ?? []).sort(order);
+    const isReady = ({ entry: { key } }: Received) =>
+      end === undefined || (reverse ? Buffer.compare(key, end) >= 0 : Buffer.compare(key, end) < 0);
     const ready = cursors.flatMap(({ entries }) => entries.filter(isReady)).filter(({ entry: { key } }) =>
       !settings.hides?.(key)
     );
     cursors = cursors.map((each) => ({ ...each, entries: each.entries.filter((entry) => !isReady(entry)) }));
-    yield ready.sort((a, b) => Buffer.compare(a.entry.key, b.entry.key)).slice(0, left);
+    yield ready.sort((a, b) => order(a.entry.key, b.entry.key)).slice(0, left);
     left -= ready.length;
     if (end === undefined) break;
   }
@@ -118,11 +125,12 @@ async function* mergedPages(
 async function nextPages(
   context: CallContext,
   { slots, next }: Cursor,
-  query: Omit<Query, "from">,
+  query: Query,
   deadlineMs: number,
 ): Promise<{ readonly cursors: Cursor[]; readonly failure: KvError | undefined }> {
-  const from = known(next, "where the next page begins");
-  const request = (slots: number[]) => ({ ...query, from, slots });
+  const bound = known(next, "where the next page begins");
+  const rest = query.reverse ? { until: bound } : { from: bound };
+  const request = (slots: number[]) => ({ ...query, ...rest, slots });
   const { parts, failure } = await askOwners(context, kv.list, request, slots, deadlineMs);
   const atMs = context.clock.monotonicMs();
   const cursors = parts.map(({ slots, reply: { entries, next } }) => {

@@ -84,7 +84,17 @@ export function isPermanent(error: unknown): error is KvError & { code: typeof P
 }
 
 /** The names of operations in messages, indexed by `OperationKind`. */
-const NAMES: readonly string[] = ["", "get", "put", "delete", "add", "transaction", "transaction"];
+const NAMES: readonly string[] = [
+  "",
+  "get",
+  "put",
+  "delete",
+  "add",
+  "transaction",
+  "transaction",
+  "expire",
+  "put",
+];
 
 /** The most bytes that an operation adds to a message beside its key and value. */
 const OVERHEAD_BYTES = 64;

@@ -33,6 +33,15 @@ export interface ConnectOptions {
    * variable KV_TOKEN.
    */
   readonly token?: string;
+  /** The user to log in as, with `password`. It needs TLS, and is refused without. */
+  readonly user?: string;
+  /**
+   * The password of `user`, or else of the server. Without TLS, its default is the environment variable
+   * KV_REDIS_PASSWORD.
+   */
+  readonly password?: string;
+  /** The Redis database. This client works only on database 0, and refuses any other. */
+  readonly db?: number;
   /** The least severe messages that the client writes to standard error. Default: "warn". */
   readonly logLevel?: "debug" | "info" | "warn" | "error";
 }
@@ -63,6 +72,8 @@ export interface Write extends Call {
 export interface Put extends Write {
   /** The key expires after this duration: at most 100 years. A put without it removes an earlier TTL. */
   readonly ttlMs?: number;
+  /** Leave the key's expiry as it is. It cannot be combined with `ttlMs`. */
+  readonly keepTtl?: boolean;
 }
 
 export interface List extends Call {
@@ -72,6 +83,8 @@ export interface List extends Call {
   readonly limit?: number;
   /** Leave the values empty. */
   readonly keysOnly?: boolean;
+  /** List from the highest key down. `after` then starts below its key. */
+  readonly reverse?: boolean;
 }
 
 /** A key with its value. */
@@ -173,6 +186,13 @@ export interface Kv extends AsyncDisposable {
    * the first add.
    */
   add(key: Key, by?: number, options?: Call & Pick<Put, "ttlMs">): Promise<number>;
+
+  /** The remaining TTL of a key of any type, in milliseconds: Infinity if it has none, undefined if the key is missing. */
+  ttl(key: Key, options?: Call): Promise<number | undefined>;
+  /** Gives a key a new TTL, and with it a new version. The result is not `ok` if the key has no value. */
+  expire(key: Key, ttlMs: number, options?: Omit<Write, "ifAbsent">): Promise<Written>;
+  /** Removes the TTL of a key, which gets a new version. The result is not `ok` if the key has no value. */
+  persist(key: Key, options?: Omit<Write, "ifAbsent">): Promise<Written>;
 
   /**
    * Runs the function as one transaction over any keys, and resolves with its result. All of its writes are applied, once, or

@@ -9,8 +9,11 @@ interface Head {
 
 /** Iterates over the keys of several slots in sorted order. It reads one key ahead in each slot. */
 export class KeyMerge {
-  /** A binary heap with the lowest key first, once the iteration has begun. */
+  /** A binary heap with the earliest key first, once the iteration has begun. */
   readonly #heads: Head[] = [];
+
+  /** With `isReverse`, the keys of each slot and the merged ones go from the highest down. */
+  constructor(private readonly isReverse = false) {}
 
   add(slot: number, keys: Iterator<string>): void {
     const first = keys.next();
@@ -35,12 +38,16 @@ export class KeyMerge {
     this.#heads[0]!.keys = keys;
   }
 
+  #precedes(a: Head, b: Head): boolean {
+    return this.isReverse ? a.key > b.key : a.key < b.key;
+  }
+
   #siftDown(at: number): void {
     const heads = this.#heads;
     const head = heads[at]!;
     for (let child = 2 * at + 1; child < heads.length; at = child, child = 2 * at + 1) {
-      if (child + 1 < heads.length && heads[child + 1]!.key < heads[child]!.key) child++;
-      if (head.key < heads[child]!.key) break;
+      if (child + 1 < heads.length && this.#precedes(heads[child + 1]!, heads[child]!)) child++;
+      if (this.#precedes(head, heads[child]!)) break;
       heads[at] = heads[child]!;
     }
     heads[at] = head;

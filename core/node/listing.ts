@@ -233,10 +233,12 @@ export class Lists {
       request.limit || Infinity,
       request.keysOnly || request.roots ? KEYS_PER_ENTRY * listedMax : listedMax,
     );
-    const merge = new KeyMerge();
-    for (const slot of asked.slots) {
-      asked.attempt(slot, () => merge.add(slot, this.engine.sorted.keysFrom(slot, from, until)));
-    }
+    const { reverse = false } = request;
+    const { sorted } = this.engine;
+    const keysOf = (slot: number) =>
+      reverse ? sorted.keysDown(slot, from, until) : sorted.keysFrom(slot, from, until);
+    const merge = new KeyMerge(reverse);
+    for (const slot of asked.slots) asked.attempt(slot, () => merge.add(slot, keysOf(slot)));
     const entries: Listed[] = [];
     let bytes = 0;
     let visited = 0;
@@ -245,7 +247,7 @@ export class Lists {
     for (const { key, slot } of merge) {
       const isLate = visited++ > 0 && clock.monotonicMs() >= untilMs;
       if (entries.length === limit || bytes >= PAGE_BYTES || isLate) {
-        return { entries, next: bytesFromBinary(key) };
+        return { entries, next: bytesFromBinary(reverse ? `${key}\0` : key) };
       }
       asked.attempt(slot, () => {
         const entry = this.#entryOf(request, slot, key);
@@ -351,7 +353,7 @@ function shortened(bound: Uint8Array): Uint8Array {
 
 interface Page {
   readonly entries: readonly Listed[];
-  /** The first key of the next page; empty after the last page. */
+  /** The `from` of the next page, or in reverse its `until`; empty after the last page. */
   readonly next: Uint8Array;
 }
 

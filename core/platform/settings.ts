@@ -32,6 +32,8 @@ const CLIENTS = [
   "put",
   "del",
   "add",
+  "ttl",
+  "expire",
   "txn",
   "list",
   "count",

@@ -42,3 +42,8 @@ export function hasPlaceholders({ level }: { readonly level: number }): boolean 
 export function hasStrictFilters({ level }: { readonly level: number }): boolean {
   return level >= 10;
 }
+
+/** Whether the native client may list in reverse, and set or keep a TTL. A server of 0.9 would list forwards. */
+export function hasCoordination({ level }: { readonly level: number }): boolean {
+  return level >= 10;
+}

@@ -39,6 +39,11 @@ export class SortedKeys {
     return this.#ordered(slot, space).keysFrom(from, until);
   }
 
+  /** The same keys of database 0 as {@link keysFrom}, from the highest down. */
+  keysDown(slot: number, from: string, until: string): Generator<string> {
+    return this.#ordered(slot, 0).keysDown(from, until);
+  }
+
   /**
    * Counts the slot's keys in [from, until), optionally without the tickets of lock waiters. Throws KvError
    * `unavailable` if the slot has no sorted index.

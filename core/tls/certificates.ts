@@ -169,6 +169,11 @@ export class Certificates {
     this.#isSubjectPinned = true;
   }
 
+  /** Whether the process's certificate has the name of kv's servers, which gives it all rights. */
+  get namesServer(): boolean {
+    return this.#current.own[0]?.dnsNames.includes(SERVER_NAME) ?? false;
+  }
+
   onChange(listener: () => void): Cancel {
     return this.#changed.add(listener);
   }

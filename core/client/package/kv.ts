@@ -87,6 +87,32 @@ export class ConnectedKv implements Kv {
     return (await this.#call(options, (client) => client.add(full, by, options))).sum;
   }
 
+  async ttl(key: unknown, given?: unknown): Promise<number | undefined> {
+    const { full } = this.#namespace.key(key);
+    const options = this.#options("ttl", given);
+    if (full.length === 0) throw invalid("the key is empty: a key has at least 1 byte");
+    const info = await this.#call(options, (client) => client.databases.describe(0, full, options));
+    return info && (info.ttlMs ?? Infinity);
+  }
+
+  async expire(key: unknown, ttlMs: unknown, given?: unknown): Promise<Written> {
+    if (typeof ttlMs !== "number") throw invalid(`ttlMs must be a number, not ${describe(ttlMs)}`);
+    return await this.#setTtl(key, ttlMs, this.#options("expire", given));
+  }
+
+  async persist(key: unknown, given?: unknown): Promise<Written> {
+    return await this.#setTtl(key, undefined, this.#options("persist", given));
+  }
+
+  #setTtl(key: unknown, ttlMs: number | undefined, options: Options): Promise<Written> {
+    const { name, full } = this.#namespace.key(key);
+    checkNoTicket(full);
+    return this.#write(name, full, options, async (client) => {
+      const result = await client.expire(full, ttlMs, withCondition(options));
+      return result.outcome === "not-found" ? { ...result, outcome: "condition-failed" } : result;
+    });
+  }
+
   async transact<T>(work: (tx: Transaction) => T | PromiseLike<T>, given?: unknown): Promise<T> {
     if (typeof work !== "function") throw invalid(`transact takes a function, not ${describe(work)}`);
     const options = this.#options("transact", given);

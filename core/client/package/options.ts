@@ -1,8 +1,9 @@
 /**
  * Checks the options of the package's calls.
  *
- * An ignored TTL or condition would store something that the caller did not mean, so an unknown option that looks like one
- * is refused. Any other unknown option gets one warning: existing programs may pass such options, and must keep working.
+ * An ignored TTL or condition would store something that the caller did not mean, and an ignored database or login would
+ * store it elsewhere or with other rights. So an unknown option that looks like one of these is refused. Any other unknown
+ * option gets one warning: existing programs may pass such options, and must keep working.
  */
 
 import { describe, invalid, tagOf } from "./errors.ts";
@@ -13,6 +14,7 @@ export interface Options {
   timeoutMs?: number;
   signal?: AbortSignal;
   ttlMs?: number;
+  keepTtl?: boolean;
   ifVersion?: number;
   ifAbsent?: boolean;
   waitMs?: number;
@@ -20,10 +22,14 @@ export interface Options {
   after?: unknown;
   limit?: number;
   keysOnly?: boolean;
+  reverse?: boolean;
   partial?: boolean;
   prefix?: string;
   tls?: string;
   token?: string;
+  user?: string;
+  password?: string;
+  db?: number;
   logLevel?: LogLevel;
   pingPeriodMs?: number;
 }
@@ -39,33 +45,41 @@ const TYPES: Readonly<Record<keyof Options, Type>> = {
   timeoutMs: NUMBER,
   signal: ["an AbortSignal", isSignal],
   ttlMs: NUMBER,
+  keepTtl: BOOLEAN,
   ifVersion: NUMBER,
   ifAbsent: BOOLEAN,
   waitMs: NUMBER,
   after: ["a key", () => true],
   limit: NUMBER,
   keysOnly: BOOLEAN,
+  reverse: BOOLEAN,
   partial: BOOLEAN,
   prefix: STRING,
   tls: STRING,
   token: STRING,
+  user: STRING,
+  password: STRING,
+  db: NUMBER,
   logLevel: [`one of ${LOG_LEVELS.join(", ")}`, (value) => LOG_LEVELS.includes(value)],
   pingPeriodMs: ["a number above 0", (value) => typeof value === "number" && value > 0 && value < Infinity],
 };
 
 const CALL = ["timeoutMs", "signal"] as const;
 const ACCEPTED = {
-  connect: ["timeoutMs", "prefix", "tls", "token", "logLevel", "pingPeriodMs"],
+  connect: ["timeoutMs", "prefix", "tls", "token", "user", "password", "db", "logLevel", "pingPeriodMs"],
   get: CALL,
   getMany: CALL,
-  put: ["ttlMs", "ifAbsent", "ifVersion", ...CALL],
+  put: ["ttlMs", "keepTtl", "ifAbsent", "ifVersion", ...CALL],
   delete: ["ifVersion", "ifAbsent", ...CALL],
   add: ["ttlMs", ...CALL],
+  ttl: CALL,
+  expire: ["ifVersion", ...CALL],
+  persist: ["ifVersion", ...CALL],
   transact: CALL,
   "tx.get": [],
   "tx.put": ["ttlMs"],
   "tx.delete": [],
-  list: ["after", "limit", "keysOnly", "partial", ...CALL],
+  list: ["after", "limit", "keysOnly", "reverse", "partial", ...CALL],
   count: CALL,
   deleteAll: CALL,
   watch: ["signal"],
@@ -75,13 +89,17 @@ const ACCEPTED = {
 export type Method = keyof typeof ACCEPTED;
 
 /** The methods that only read. They do not refuse the options of a put, since a program may pass one object to both. */
-const READS: readonly Method[] = ["get", "tx.get", "getMany", "list", "count", "watch"];
+const READS: readonly Method[] = ["get", "tx.get", "getMany", "ttl", "list", "count", "watch"];
 
-// Both patterns match a name in lower case, with one space between its words.
+// The patterns match a name in lower case, with one space between its words.
 const LIKE_TTL =
   /\bttl|ttl(ms|s|secs?|seconds)?$|expir|\b(lease|life(time|span|\b)|retention|(delete|remove|evict) ?(after|at|in)\b)|max ?age|time ?to ?live|\b(valid|keep|live) ?(for|until)|^(e|p)x( ?at)?$|^(exp|until|duration|seconds|ephemeral)\b/;
 const LIKE_CONDITION =
   /^(if|unless|only ?if)( |$|absent|version|match|none|not|exist|present|missing|value|eq|ne)|^(prev|expect|compare|check|cas\b)|\b(if|unless)\b|condition|overwrite|exist|absent|^(create|update|insert) ?only$|^(nx|xx|gt|lt|etag|e tag|version|versionstamp|rev|(mod )?revision|create|exclusive|replace|upsert|when|where)$/;
+const LIKE_DATA =
+  /^(db|database|select|namespace|(key )?prefix|host(name)?s?|port|ur[il]|addr(ess(es)?)?|endpoints?)$|^(db|database) /;
+const LIKE_LOGIN =
+  /^(user( ?name)?|login|pass(wd)?|pwd|auth|credentials?|(auth |access )?token|tls|ssl)$|password/;
 
 /**
  * The warnings about options that this process has logged, so that none is repeated. The set is bounded, because a
@@ -124,6 +142,8 @@ function reportUnknown(method: Method, name: string, log: Log): void {
   const isHarmless = READS.includes(method) && Object.hasOwn(TYPES, name);
   const kind = LIKE_TTL.test(words) ? "a TTL" : LIKE_CONDITION.test(words) ? "a condition" : undefined;
   if (kind !== undefined && !isHarmless) throw invalid(`${what}, and will not ignore ${kind}. ${known}`);
+  const choice = LIKE_DATA.test(words) ? "data" : LIKE_LOGIN.test(words) ? "login" : undefined;
+  if (choice !== undefined) throw invalid(`${what}, and will not ignore a choice of ${choice}. ${known}`);
   if (warned.has(what) || warned.size >= WARNINGS_MAX) return;
   warned.add(what);
   log("warn", `${what}, and ignores it. ${known}`);

@@ -36,6 +36,13 @@ export const COMMANDS = {
   add: { name: "add", code: OperationKind.ADD_NUMBER, access: "write", hashTag: 2, run: add },
   transaction: { name: "transaction", code: OperationKind.TRANSACTION, access: "write" },
   "read-transaction": { name: "read-transaction", code: OperationKind.READ_TRANSACTION, access: "read" },
+  expire: { name: "expire", code: OperationKind.EXPIRE, access: "write", run: expire },
+  "put-keeping-ttl": {
+    name: "put-keeping-ttl",
+    code: OperationKind.PUT_KEEPING_TTL,
+    access: "write",
+    run: putKeepingTtl,
+  },
 } as const satisfies Record<string, Command>;
 
 const BY_CODE: (Command | undefined)[] = [];
@@ -76,6 +83,23 @@ export function notAString(type: RowType): KvError {
 function put(view: WriteView, { value, condition, ttlMs }: WriteArguments): Decision {
   if (!holds(condition, view)) return conditionFailed(view);
   return store(view.version === 0 ? Outcome.CREATED : Outcome.UPDATED, value, view.expiryAfter(ttlMs));
+}
+
+function putKeepingTtl(view: WriteView, { value, condition, ttlMs }: WriteArguments): Decision {
+  if (ttlMs !== 0) throw new KvError("invalid", "a put that keeps the TTL cannot set one; nothing was done");
+  if (!holds(condition, view)) return conditionFailed(view);
+  return view.version === 0
+    ? store(Outcome.CREATED, value, 0)
+    : store(Outcome.UPDATED, value, view.expiresAtMs);
+}
+
+/** Stores the value again with another expiry. It needs the new version: backups skip a row whose version they have. */
+function expire(view: WriteView, { condition, ttlMs }: WriteArguments): Decision {
+  if (!holds(condition, view)) return conditionFailed(view);
+  const value = view.version === 0 ? undefined : get(view);
+  return value === undefined
+    ? keep(Outcome.NOT_FOUND)
+    : store(Outcome.UPDATED, value, view.expiryAfter(ttlMs));
 }
 
 function del(view: WriteView, { condition }: WriteArguments): Decision {

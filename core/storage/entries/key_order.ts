@@ -189,6 +189,20 @@ export class KeyOrder {
     }
   }
 
+  /** The same keys as {@link keysFrom}, from the highest down. */
+  *keysDown(from: string, until: string): Generator<string> {
+    assert(this.isComplete, "only a complete index is listed");
+    const last = until === "" ? this.#blocks.length - 1 : this.#blockOf(until);
+    for (let at = last; at >= 0; at--) {
+      const { rows, size } = this.#blocks[at]!;
+      const end = at === last && until !== "" ? this.#placeIn(at, until) : size;
+      for (let place = end - 1; place >= 0; place--) {
+        if (this.places.compare(rows[place]!, from) < 0) return;
+        yield this.places.key(rows[place]!);
+      }
+    }
+  }
+
   /** Counts the keys at or above `from`. */
   countFrom(from: string): number {
     const first = this.#blockOf(from);

@@ -164,6 +164,12 @@ export class FakeClient implements Client {
     return { outcome: "deleted", version: this.#version, epoch: 1 };
   }
 
+  async expire(key: Key, ttlMs: number | undefined, options: WriteOptions = {}): Promise<WriteResult> {
+    const before = await this.get(key);
+    if (before === undefined) return { outcome: "not-found", version: 0, epoch: 1 };
+    return await this.put(key, before.value, ttlMs === undefined ? options : { ...options, ttlMs });
+  }
+
   /** Nothing runs meanwhile in these tests, so the commit need not be atomic. */
   transact<T>(work: TransactionWork<T>): Promise<T> {
     const store: TransactionStore = {
