@@ -93,7 +93,7 @@ A restore that fails after its first write prints a count and exits with 5.`,
       default: "absolute",
     }),
     flag("skip", "leave out keys that are damaged, or exceed this cluster's size limits"),
-    flag("users yes|no", "add missing users. Default: yes, unless they are of this same cluster"),
+    flag("users yes|no", "add missing users. Default: yes, unless this cluster has removed them"),
     flag("mark yes|no", "first store a mark in the cluster's archive, to undo the restore by", {
       default: "yes",
     }),

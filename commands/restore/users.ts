@@ -9,14 +9,13 @@ import type { Client } from "../../core/client/api.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { countOf } from "../../core/platform/quantities.ts";
 import { systemClock } from "../../core/platform/system.ts";
+import { historyOf } from "../../core/ring/login_history.ts";
 import type { User } from "../../proto/gen/kv/v1/ring.ts";
 
 export interface UserOptions {
   readonly io: Io;
   readonly noun: SavedData["noun"];
-  /**
-   * Whether missing users are added. If it is undefined, they are added unless they were saved from this same cluster.
-   */
+  /** Whether missing users are added. If it is undefined, they are added unless this cluster has removed them. */
   readonly addsMissing: boolean | undefined;
   readonly hasTls: boolean;
 }
@@ -35,7 +34,8 @@ export async function usersToAdd(
     }
     return [];
   }
-  const { clusterId, users = [] } = await client.ring();
+  const ring = await client.ring();
+  const { users = [] } = ring;
   const present = new Map(users.map((user) => [user.name, user]));
   for (const user of summary.users) {
     if (isSameUser(user, present.get(user.name) ?? user)) continue;
@@ -46,10 +46,15 @@ export async function usersToAdd(
     if (!saved.has(name)) io.err(`the user ${name} is not in the ${noun}, and stays`);
   }
   const missing = summary.users.filter(({ name }) => !present.has(name));
-  // In the cluster that they were saved from, an admin has removed the missing users, perhaps for a leaked token.
-  if (missing.length === 0 || (addsMissing ?? clusterId !== summary.clusterId)) return missing;
-  io.err(`not restored: ${namesOf(missing)}. --users yes adds missing users, with their old tokens`);
-  return [];
+  // An admin has removed the missing users that this cluster has ever had, perhaps for a leaked token.
+  const past = new Set(historyOf(ring).users.map(({ name }) => name));
+  const isAdded = ({ name }: User) =>
+    addsMissing ?? (ring.clusterId !== summary.clusterId && !past.has(name));
+  const left = missing.filter((user) => !isAdded(user));
+  if (left.length > 0) {
+    io.err(`not restored: ${namesOf(left)}. --users yes adds missing users, with their old tokens`);
+  }
+  return missing.filter(isAdded);
 }
 
 /**

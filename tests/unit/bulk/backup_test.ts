@@ -13,6 +13,7 @@ import { HIGHEST_LIMITS, limitViolation } from "../../../core/bulk/limits.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { TTL_MS_MAX, VALUE_BYTES_MAX } from "../../../core/platform/limits.ts";
+import { historyOf } from "../../../core/ring/login_history.ts";
 import { KeyAccess, type User } from "../../../proto/gen/kv/v1/ring.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
@@ -147,6 +148,19 @@ Deno.test("restore: users come back, and never have more rights on the way", asy
   assertEquals((await source.ring()).users, [changed]);
   await backup.restore(source, "--users", "yes");
   assertEquals((await source.ring()).users, [changed, BOSS]);
+});
+
+Deno.test("restore: a backup of another cluster does not bring back a removed user", async () => {
+  const source = new MemoryCluster();
+  source.ringChanges = { users: [APP, BOSS] };
+  await using backup = await backupOf(source);
+  const target = newCluster();
+  const loginHistory = { ...historyOf(await target.ring()), users: [{ name: BOSS.name }] };
+  target.ringChanges = { ...target.ringChanges, loginHistory };
+  assertStringIncludes((await backup.restore(target)).err, "not restored: 1 user (boss)");
+  assertEquals((await target.ring()).users, [APP]);
+  await backup.restore(target, "--users", "yes");
+  assertEquals((await target.ring()).users, [APP, BOSS]);
 });
 
 Deno.test("backup: a non-admin is warned that the users are missing", async () => {
