@@ -79,13 +79,23 @@ run_as_redis() {
   run_as $redis_user server --redis-defaults $(foreground "$@") "$@" ${VALKEY_EXTRA_FLAGS:-}
 }
 
+# Whether the environment gives kv a password or TLS. As in kv, whitespace is no value, and `off` is no directory.
+needs_login() {
+  case ${KV_REDIS_PASSWORD:-} in
+    *[![:space:]]*) return 0 ;;
+  esac
+  case $(printf %s "${KV_TLS:-}" | tr -d '[:space:]') in
+    '' | off) return 1 ;;
+  esac
+}
+
 run_as_kv() {
   # The default command, and its forms without protected mode. A volume that has the data of kv up goes on with that.
   case $* in
     'server --http [::]:9780')
       # Without a password or TLS, the console stays in the container, as the Redis port does by protected mode.
       host=127.0.0.1
-      [ -z "${KV_REDIS_PASSWORD:-}${KV_TLS:-}" ] || host='[::]'
+      if needs_login; then host='[::]'; fi
       set -- server --http "$host:9780"
       [ ! -d kv-data ] || set -- up --redis "$host:6379" --http "$host:9780" --insecure
       ;;

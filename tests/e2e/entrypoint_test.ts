@@ -25,14 +25,17 @@ Deno.test(
     await using directory = await TempDirectory.make();
     const scripts = `${import.meta.dirname}/../../scripts/container`;
     const words = JSON.parse(/^CMD (.*)$/m.exec(Deno.readTextFileSync(`${scripts}/Containerfile`))![1]!);
-    const commandWith = (password: string) => {
-      const env = { KV_SELF: "echo", KV_REDIS_PASSWORD: password };
+    const commandWith = (password: string, tls = "") => {
+      const env = { KV_SELF: "echo", KV_REDIS_PASSWORD: password, KV_TLS: tls };
       const options = { args: [`${scripts}/entrypoint.sh`, ...words], cwd: directory.path, env };
       return new TextDecoder().decode(new Deno.Command("sh", options).outputSync().stdout).trim();
     };
     assertEquals(commandWith(""), "server --foreground --http 127.0.0.1:9780");
     assertEquals(commandWith("secret"), "server --foreground --http [::]:9780");
+    assertEquals(commandWith("", "/tls"), "server --foreground --http [::]:9780");
     Deno.mkdirSync(`${directory.path}/kv-data`);
-    assertEquals(commandWith(""), "up --redis 127.0.0.1:6379 --http 127.0.0.1:9780 --insecure");
+    for (const command of [commandWith(""), commandWith(" \n"), commandWith("", "off")]) {
+      assertEquals(command, "up --redis 127.0.0.1:6379 --http 127.0.0.1:9780 --insecure");
+    }
   },
 );
