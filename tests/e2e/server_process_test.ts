@@ -52,6 +52,7 @@ processTest(
     await server.process.errorLine(/^stopping/);
     await server.stop();
     assertMatch(Deno.readTextFileSync(`${dir}/log`), /shutting down cause=SIGTERM/);
+    assertEquals(Deno.statSync(`${dir}/log`).mode! & 0o007, 0, "other users cannot read the log");
     assert(!existsSync(`${dir}/temp-kv-dump.rdb`));
   },
 );

@@ -10,6 +10,9 @@ import { type Cancel, DiskError } from "../../platform/ports.ts";
 import { redirectLogs } from "../../platform/system.ts";
 import { hideUserData } from "../../platform/user_data.ts";
 
+/** The mode of a new log file. The log names keys, users and clients, so only a group may read it too. */
+const LOG_MODE = 0o640;
+
 /**
  * Creates and locks kv's data directory within `dir`, and returns the function that unlocks it. A missing `dir` is
  * created only if the command line names it, since one that redis.conf names may be a disk that is not mounted.
@@ -45,7 +48,7 @@ export function openLog(plan: Plan): void {
   if (plan.conf["hide-user-data-from-log"] === "yes") hideUserData();
   const path = pathOf(plan, "logfile");
   if (path === undefined || /^\/dev\/std(out|err)$/.test(path)) return;
-  const open = () => Deno.openSync(path, { append: true, create: true });
+  const open = () => Deno.openSync(path, { append: true, create: true, mode: LOG_MODE });
   let file: Deno.FsFile;
   try {
     file = open();
