@@ -1,5 +1,6 @@
 /** Adds the saved users that a cluster lacks. */
 
+import { Acl } from "../../core/acl/rules.ts";
 import { servedSlots } from "../../core/bulk/served_slots.ts";
 import type { Io } from "../framework/io.ts";
 import type { Summary } from "../../core/bulk/backup/reader.ts";
@@ -9,7 +10,8 @@ import type { Client } from "../../core/client/api.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { countOf } from "../../core/platform/quantities.ts";
 import { systemClock } from "../../core/platform/system.ts";
-import { historyOf } from "../../core/ring/login_history.ts";
+import { historyOf, revocationOf } from "../../core/ring/login_history.ts";
+import type { Ring } from "../../core/ring/ring.ts";
 import type { User } from "../../proto/gen/kv/v1/ring.ts";
 
 export interface UserOptions {
@@ -47,14 +49,19 @@ export async function usersToAdd(
   }
   const missing = summary.users.filter(({ name }) => !present.has(name));
   // An admin has removed the missing users that this cluster has ever had, perhaps for a leaked token.
-  const past = new Set(historyOf(ring).users.map(({ name }) => name));
-  const isAdded = ({ name }: User) =>
-    addsMissing ?? (ring.clusterId !== summary.clusterId && !past.has(name));
+  const isAdded = (user: User) =>
+    addsMissing ?? (ring.clusterId !== summary.clusterId && !hasHad(ring, user));
   const left = missing.filter((user) => !isAdded(user));
   if (left.length > 0) {
     io.err(`not restored: ${namesOf(left)}. --users yes adds missing users, with their old tokens`);
   }
   return missing.filter(isAdded);
+}
+
+/** Whether the cluster's history knows the user, or has revoked one of its passwords. */
+function hasHad(ring: Ring, user: User): boolean {
+  return historyOf(ring).users.some(({ name }) => name === user.name) ||
+    new Acl(user).passwords.values().some((hash) => revocationOf(ring, hash) !== undefined);
 }
 
 /**

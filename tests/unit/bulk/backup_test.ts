@@ -163,6 +163,19 @@ Deno.test("restore: a backup of another cluster does not bring back a removed us
   assertEquals((await target.ring()).users, [APP, BOSS]);
 });
 
+Deno.test("restore: a backup of another cluster does not bring back a revoked password", async () => {
+  const hash = "ef".repeat(32);
+  const source = new MemoryCluster();
+  const acl = { rules: ["on", `#${hash}`, "~*", "+get"] };
+  source.ringChanges = { users: [{ name: "default", tokenHash: "", admin: false, rules: [], acl }] };
+  await using backup = await backupOf(source);
+  const target = newCluster();
+  const loginHistory = { ...historyOf(await target.ring()), revoked: [{ hash, isByCommand: false }] };
+  target.ringChanges = { ...target.ringChanges, loginHistory };
+  assertStringIncludes((await backup.restore(target)).err, "not restored: 1 user (default)");
+  assertEquals((await target.ring()).users ?? [], []);
+});
+
 Deno.test("backup: a non-admin is warned that the users are missing", async () => {
   const source = new MemoryCluster();
   source.admin.copies = () => Promise.reject(new KvError("forbidden", "for admins"));
