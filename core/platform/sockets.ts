@@ -59,7 +59,7 @@ export interface Sockets {
   connect(address: Address, receiver: ByteReceiver): ByteStream;
 }
 
-/** The common names in a certificate's subject, and the URIs among its alternative names. */
+/** The common name in a certificate's subject, and the URIs among its alternative names, as binary strings. */
 export interface CertifiedNames {
   readonly cn: readonly string[];
   readonly uri: readonly string[];

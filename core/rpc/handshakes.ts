@@ -205,8 +205,7 @@ export class Handshakes {
    * of a connection depend.
    */
   #admits(socket: TLSSocket, ca: string, need: TlsPolicy["clientCertificate"]): boolean {
-    if (need === "none") return true;
-    const hasCertificate = socket.getPeerCertificate()?.raw !== undefined;
+    const hasCertificate = need !== "none" && socket.getPeerCertificate()?.raw !== undefined;
     // A session that is resumed may stem from a port that has asked for none.
     if (!hasCertificate && need !== "required") {
       socket.authorized = false;

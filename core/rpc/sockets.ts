@@ -5,6 +5,7 @@ import { connect as connectTls, type TLSSocket } from "node:tls";
 import { joinAddress, splitAddress, unmapped } from "../platform/address.ts";
 import { checkServerName, SERVER_NAME, type ServerCertificates } from "../tls/certificates.ts";
 import { verifiedServer } from "../tls/verification.ts";
+import { parseCertificate } from "../tls/x509.ts";
 import type { Address, Clock, Listener } from "../platform/ports.ts";
 import type { ByteReceiver, ByteStream, CertifiedNames, Sockets } from "../platform/sockets.ts";
 import { BacklogMarker } from "./backlog_marker.ts";
@@ -127,9 +128,9 @@ async function listen(
 function certifiedNamesOf(socket: Socket): CertifiedNames | undefined {
   const { authorized } = socket as TLSSocket;
   if (!authorized) return undefined;
-  const { subject, subjectaltname = "" } = (socket as TLSSocket).getPeerCertificate();
-  const uri = subjectaltname.split(", ").filter((name) => name.startsWith("URI:"));
-  return { cn: [subject?.CN ?? []].flat(), uri: uri.map((name) => name.slice("URI:".length)) };
+  const { commonNames, uris } = parseCertificate((socket as TLSSocket).getPeerCertificate().raw);
+  // As in Valkey, only the first common name counts. A CA may not have checked a further one.
+  return { cn: commonNames.slice(0, 1), uri: uris };
 }
 
 class TcpStream implements ByteStream {

@@ -68,7 +68,9 @@ function hostNamesOf({ dnsNames, ipAddresses, commonNames }: Certificate, usage:
   const isOnlyName = usage === "serverAuth" && ipAddresses.length === 0;
   const names = dnsNames.length > 0
     ? dnsNames
-    : commonNames.filter((name) => /^[\w.*-]+$/.test(name) && (isOnlyName || name.includes(".")));
+    : commonNames.map(asHostName).filter((name) =>
+      /^[\w.*-]+$/.test(name) && (isOnlyName || name.includes("."))
+    );
   // A final dot makes no difference when the host is compared.
   return names.map((name) => name.replace(/\.$/, ""));
 }
@@ -95,4 +97,9 @@ function isInNetwork(address: string, network: Buffer): boolean {
     : Buffer.from(address.split(".").map(Number));
   const mask = network.subarray(bytes.length);
   return mask.length === bytes.length && bytes.every((byte, i) => ((byte ^ network[i]!) & mask[i]!) === 0);
+}
+
+/** Drops zero bytes, so that an ASCII name reads the same in every type of string, and lowers its case. */
+function asHostName(commonName: string): string {
+  return commonName.replaceAll("\0", "").toLowerCase();
 }

@@ -28,7 +28,9 @@ export interface Certificate {
   /** The DNS names among the subject alternative names, in lower case. Malformed names are left out. */
   readonly dnsNames: readonly string[];
   readonly ipAddresses: readonly string[];
-  /** The common names in the subject, in lower case. They are meant for comparisons, and not as text. */
+  /** The URIs among the subject alternative names, as binary strings. */
+  readonly uris: readonly string[];
+  /** The common names in the subject, as binary strings of their encoded bytes. */
   readonly commonNames: readonly string[];
   readonly hasBasicConstraints: boolean;
   readonly isCa: boolean;
@@ -84,7 +86,7 @@ export const OID = {
   rsaPss: "2a864886f70d01010a",
 } as const;
 
-/** DER tags. The last eight are context-specific, and named for their use in a certificate. */
+/** DER tags. The last nine are context-specific, and named for their use in a certificate. */
 export const Tag = {
   boolean: 0x01,
   integer: 0x02,
@@ -98,6 +100,7 @@ export const Tag = {
   set: 0x31,
   keyId: 0x80,
   dnsName: 0x82,
+  uri: 0x86,
   ipAddress: 0x87,
   version: 0xa0,
   permitted: 0xa0,
@@ -145,6 +148,7 @@ export function parseCertificate(bytes: Uint8Array): Certificate {
     signatureAlgorithm: oidOf(children(algorithm)[0]),
     dnsNames: altNames.flatMap(dnsNameOf),
     ipAddresses: altNames.flatMap(ipAddressOf),
+    uris: altNames.filter(({ tag }) => tag === Tag.uri).map(({ content }) => content.toString("latin1")),
     commonNames: commonNamesIn(subject),
     hasBasicConstraints: extensions.has(OID.basicConstraints),
     isCa: isTrue(constraint),
@@ -217,15 +221,11 @@ function extensionsIn(field: Element | undefined): Map<string, Extension> {
   return extensions;
 }
 
-/**
- * Returns the subject's common names in lower case. It drops zero bytes, so that an ASCII name reads the same in every
- * type of string.
- */
 function commonNamesIn(subject: Element | undefined): string[] {
   return children(subject)
     .flatMap((attributes) => children({ ...attributes, tag: Tag.sequence }).map(children))
     .filter(([type]) => oidOf(type) === OID.commonName)
-    .map(([, value]) => value?.content.toString("latin1").replaceAll("\0", "").toLowerCase() ?? "");
+    .map(([, value]) => value?.content.toString("latin1") ?? "");
 }
 
 function dnsNameOf({ tag, content }: Element): string[] {

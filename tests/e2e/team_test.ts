@@ -28,6 +28,9 @@ function certificates(): OpenSsl {
     const extensions = `basicConstraints=CA:false\nsubjectAltName=URI:urn:${name}`;
     ssl.make(name, { by: "ca", subject: `/CN=${name}`, extensions });
   }
+  // One URI, whose text looks like two.
+  const extensions = "subjectAltName=@names\n[names]\nURI=urn:guest, URI:urn:nobody";
+  ssl.make("guest", { by: "ca", subject: "/CN=guest/CN=shop", extensions });
   return ssl;
 }
 
@@ -52,11 +55,12 @@ Deno.test("a team's server", needs("openssl"), async (t) => {
     assertMatch(await askAs(ssl, "shop", port, "ACL WHOAMI"), /\nshop$/);
     assertEquals(await askAs(ssl, "shop", port, "SET shop:cart 1"), "+OK");
     assertMatch(await askAs(ssl, "shop", port, "GET payroll"), /^-NOPERM/);
-    for (const name of ["retired", "nobody"]) {
+    for (const name of ["retired", "nobody", "guest"]) {
       assertMatch(await askAs(ssl, name, port, "ACL WHOAMI"), /\ndefault$/);
     }
     await server.ask("CONFIG SET tls-auth-clients-user URI");
     assertMatch(await askAs(ssl, "nobody", port, "ACL WHOAMI"), /\nurn:nobody$/);
+    assertMatch(await askAs(ssl, "guest", port, "ACL WHOAMI"), /\ndefault$/);
   });
 
   await t.step("a grant's denial is in ACL LOG", async () => {
