@@ -115,6 +115,16 @@ export const TROUBLE_TYPES = {
     todo: "prefer a local file system or a volume",
     graceMs: 0,
   },
+  "rdb-file": {
+    kind: "disks",
+    weight: "note",
+    level: "warn",
+    what: "the saves of the save points fail, so the RDB file gets stale",
+    todo:
+      'remove the cause, or set save "" if nothing reads that file. kv itself has all writes, and keeps trying',
+    graceMs: RETRIES_MS,
+    quietMs: WAIT_MS,
+  },
   "quarantine": {
     kind: "replicas",
     weight: "degraded",

@@ -6,6 +6,7 @@ import type { Server } from "../session.ts";
 import type { SaveWish } from "../snapshots.ts";
 import type { Cancel } from "../../platform/ports.ts";
 import { duration } from "../../platform/quantities.ts";
+import { Trouble } from "../../platform/troubles.ts";
 
 /** The save points of a Redis without a `save` line. */
 export const DEFAULT_POINTS: readonly string[] = ["3600", "1", "300", "100", "60", "10000"];
@@ -21,6 +22,7 @@ const WARN_PERIOD_MS = 600_000;
 export class SavePoints {
   readonly #saves: Saves;
   readonly #stopChecks: Cancel;
+  readonly #trouble: Trouble;
   /** The number of successful saves at the last check, and the monotonic time from which the save points count. */
   #since: { readonly count: number; readonly atMs: number };
   #triedMs = -Infinity;
@@ -34,6 +36,7 @@ export class SavePoints {
   constructor(private readonly server: Server, savedRows: number | undefined) {
     const { clock } = server.world;
     this.#saves = server.shared(Saves);
+    this.#trouble = new Trouble(server.world, "rdb-file");
     this.#since = { count: 0, atMs: clock.monotonicMs() };
     if (savedRows !== undefined) server.shared(Changes).saved ??= { rows: savedRows, items: 0, gaps: 0 };
     this.#stopChecks = clock.every(CHECK_PERIOD_MS, () => this.#check());
@@ -42,6 +45,7 @@ export class SavePoints {
   /** Begins no further save, and cancels the running one. It does not wait for that, so it delays no hand-over. */
   stop(): void {
     this.#stopChecks();
+    this.#trouble.clear();
     void this.#saves.cancel();
   }
 
@@ -71,6 +75,7 @@ export class SavePoints {
     const changes = server.shared(Changes).count(server);
     if (running !== undefined || dumpFile === undefined) return;
     if (count !== this.#since.count) this.#since = { count, atMs: last!.endedMs };
+    if (!hasFailed || parameters.get("save").length === 0) this.#trouble.resolve();
     const point = pointsOf(parameters.get("save")).find(({ seconds, changesMin }) =>
       changes >= changesMin && nowMs - this.#since.atMs >= 1000 * seconds
     );
@@ -82,12 +87,14 @@ export class SavePoints {
     void this.#attempt();
   }
 
-  /** Resolves with whether the file was saved. The log and INFO report a failure. */
+  /** Resolves with whether the file was saved. The status and INFO report a failure. */
   async #attempt(): Promise<boolean> {
     try {
       await save(this.server, { isAutomatic: true });
       return true;
-    } catch {
+    } catch (error) {
+      // A save that has given way to another has not failed.
+      if (this.#saves.hasFailed) this.#trouble.report(error);
       return false;
     }
   }

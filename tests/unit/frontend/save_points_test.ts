@@ -5,6 +5,7 @@ import { FrontWorld, settled } from "./front_world.ts";
 import { saveFields } from "../../../core/frontend/commands/save.ts";
 import { ParameterStore } from "../../../core/frontend/config/store.ts";
 import { SavePoints } from "../../../core/frontend/saving/save_points.ts";
+import { troublesOf } from "../../../core/platform/troubles.ts";
 
 /** A server with these save points, whose saves last until the test ends them. */
 async function saving(points: string, { isFresh = true } = {}) {
@@ -84,6 +85,22 @@ Deno.test("save points: a failed save is tried again after a while, and writes g
   await after(10);
   assertEquals(attempts, 2);
   assertEquals([await client.ask("SET a 1"), info("rdb_last_bgsave_status")], ["+OK", "err"]);
+});
+
+Deno.test("save points: failing saves are in the status until one succeeds", async () => {
+  const { world, node, saves, dumpFile, after } = await saving("1 1");
+  const troubles = () => troublesOf(world.frontEnd.world.clock).map(({ name, cause }) => `${name}: ${cause}`);
+  dumpFile.check = () => {
+    throw new Error("it is no RDB file");
+  };
+  node.rows = 1;
+  await after(15);
+  assertEquals(troubles(), ["rdb-file: it is no RDB file"]);
+  dumpFile.check = () => {};
+  await after(6);
+  saves[0]!.end();
+  await after(1);
+  assertEquals(troubles(), []);
 });
 
 Deno.test("save points: their save gives way to a client's, and to a stop", async () => {
