@@ -3,6 +3,7 @@
 import { Past } from "./past.ts";
 import { STEP_MS } from "./series.ts";
 import type { Client, ClusterStatus } from "../client/api.ts";
+import { looking } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Address, Cancel, Clock, Transport } from "../platform/ports.ts";
 import { history } from "../rpc/server_messages.ts";
@@ -92,7 +93,7 @@ export class Recorder {
     const atMs = this.clock.wallMs();
     const status = await client.status();
     this.#latest = status;
-    this.past.addStatus(status, atMs);
+    looking(() => this.past.addStatus(status, atMs));
     this.#periodMs = Math.min(
       PERIOD_MS_MAX,
       STEP_MS * Math.max(1, Math.ceil(status.servers.length / SERVERS_PER_STEP)),

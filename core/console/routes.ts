@@ -20,7 +20,7 @@ import type { Credentials } from "../cluster/credentials.ts";
 import { CheckedAccounts } from "../frontend/acl/checked_accounts.ts";
 import { loginWithToken } from "../frontend/acl/token_login.ts";
 import { TrustedAccounts } from "../frontend/acl/trusted_accounts.ts";
-import { known } from "../platform/assert.ts";
+import { known, looking } from "../platform/assert.ts";
 import type { Certificates } from "../tls/certificates.ts";
 import { type ErrorCode, KvError } from "../platform/errors.ts";
 import type { Metric } from "../platform/metrics.ts";
@@ -116,7 +116,7 @@ export class ConsoleRoutes {
     switch (request.path) {
       case "/cluster.json": {
         const status = await this.#status(request, token);
-        const [verdict, ...servers] = statusDocuments(status);
+        const [verdict, ...servers] = looking(() => statusDocuments(status));
         return {
           ...verdict as object,
           servers,
@@ -124,8 +124,10 @@ export class ConsoleRoutes {
             ringToMessage({ ...status.ring, users: [], passwords: undefined, loginHistory: undefined }),
         };
       }
-      case "/console/overview.json":
-        return overviewOf(await this.#status(request, token), past, this.#reach(request), clock.wallMs());
+      case "/console/overview.json": {
+        const status = await this.#status(request, token);
+        return looking(() => overviewOf(status, past, this.#reach(request), clock.wallMs()));
+      }
       case "/console/history.json":
         // A page that opens asks for the overview at the same time, so this costs no further status.
         if (query.text("from") === "0") await this.#recorder.status();
