@@ -13,6 +13,7 @@ import { ignoringOutputErrors, stopSignal } from "./framework/io.ts";
 import type { Monitor } from "../core/host/monitor/http.ts";
 import { announcePage } from "./process/announce.ts";
 import { loginOf, openMonitor } from "./process/monitor.ts";
+import { lossAtStop } from "./process/stop.ts";
 import { checkFlags, directoryOf, holdDirectory, howToReach, planOf, StartedCluster } from "./up/cluster.ts";
 import { credentialsOf } from "./up/login.ts";
 import { checkRedis, openRedis } from "./up/redis.ts";
@@ -118,7 +119,10 @@ async function open(context: Context): Promise<number> {
     reachableAt = masters;
     announcePage(await ensurePage(), io);
     if (redisLine !== undefined) io.err(redisLine);
-    return await Promise.race([run(running, started, masters, signal, script), started.failed]);
+    const code = await Promise.race([run(running, started, masters, signal, script), started.failed]);
+    const loss = lossAtStop();
+    if (loss !== undefined) throw loss;
+    return code;
   } finally {
     say(`stopping the cluster; its data stays in ${plan.directory}`);
     await started.stop();

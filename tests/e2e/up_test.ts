@@ -47,6 +47,19 @@ Deno.test("kv up: put, stop, up again on the same directory, get", async () => {
   assertEquals({ code, out }, { code: 0, out: "1\n" }, err);
 });
 
+Deno.test("kv up: a stop without its directory is an error", async () => {
+  await using directory = await TempDirectory.make();
+  await using up = new KvProcess(["up", "--addr", "127.0.0.1:", "--dir", `${directory.path}/cluster`]);
+  const addr = await serving(up);
+  Deno.renameSync(`${directory.path}/cluster`, `${directory.path}/moved`);
+  await settles("the status names the loss", async () => {
+    assertMatch((await runKv(["status", "--addr", addr])).out, /has\s+been\s+deleted,\s+moved/);
+  });
+  up.signal("SIGTERM");
+  assert(await up.ended() !== 0, up.err);
+  assertMatch(up.err, /a restart will not find/);
+});
+
 Deno.test("kv up: a kill -9 loses nothing that was acknowledged", async () => {
   await using directory = await TempDirectory.make();
   const args = ["up", "--addr", "127.0.0.1:", "--dir", `${directory.path}/cluster`, "--data", "3"];
