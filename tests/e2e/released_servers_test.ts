@@ -1,4 +1,4 @@
-/** Today's `kv server` on what earlier ones have left: a lone server's directory, a backup, an archive, and three machines. */
+/** Today's `kv server` on what earlier ones have left: a standalone server's directory, a backup, an archive, and three machines. */
 
 import { assertAlmostEquals, assertEquals } from "@std/assert";
 import { systemDisk } from "../../core/platform/disk.ts";

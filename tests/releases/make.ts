@@ -215,7 +215,7 @@ function busyQueue(tree: string, cwd: string): Promise<Fixture> {
   });
 }
 
-/** A lone `kv server` with a password, and a backup of it. Its first run ends with SIGTERM, the second with kill -9. */
+/** A standalone `kv server` with a password, and a backup of it. Its first run ends with SIGTERM, the second with kill -9. */
 async function loneServer(tree: string, cwd: string, layout: string[] = []): Promise<Fixture> {
   const options = { program: `${tree}/scripts/kv`, cwd, via: ["env", `KV_REDIS_PASSWORD=${PASSWORD}`] };
   const notes = { backup: "", description: "" };

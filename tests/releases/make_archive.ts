@@ -49,7 +49,7 @@ async function addBase(tree: string, location: string, keyFile: string): Promise
   }
 }
 
-/** Two runs of a lone server, with a base and a new key between them. Each ends with a mark. */
+/** Two runs of a standalone server, with a base and a new key between them. Each ends with a mark. */
 export async function archiveOfLoneServer(tree: string, cwd: string): Promise<Fixture> {
   const options = { program: `${tree}/scripts/kv`, cwd };
   Deno.env.set("KV_REDIS_PASSWORD", PASSWORD);
