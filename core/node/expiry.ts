@@ -65,13 +65,18 @@ export class Expiry {
 
   /**
    * Deletes the keys and fields that have expired by now, and resolves when that has committed. It leaves out what this
-   * node cannot delete now, such as delegated keys.
+   * node cannot delete now, such as delegated keys and the slots that take no writes.
    */
   async sweep(): Promise<void> {
     // The present pass may have left rows behind that were not due yet.
     await this.#pass;
+    const startMs = this.#latestMs();
     await this.#beginPass();
-    await Promise.all([...this.#commits, this.#fields.drained()]);
+    const work = Promise.all([...this.#commits, this.#fields.drained()]);
+    // That work need not end: later passes refill the queues of hashes, and a slot may be unable to commit.
+    while (!await this.#endsSoon(work)) {
+      if (!this.#hasDue(startMs)) return;
+    }
   }
 
   bind(services: Services): void {
@@ -150,18 +155,33 @@ export class Expiry {
       row = next;
       if (window <= 0) {
         const { ttlsAssigned } = scans;
-        await this.#awaitCommits();
+        await this.#endsSoon(Promise.all(this.#commits));
         await pacer.pause();
         window = WINDOW_ROWS + 2 * (scans.ttlsAssigned - ttlsAssigned);
       } else if (pacer.isDue) await pacer.pause();
     }
   }
 
-  async #awaitCommits(): Promise<void> {
-    const late = Promise.withResolvers<void>();
-    const cancel = this.clock.after(WINDOW_MS_MAX, late.resolve);
-    await Promise.race([Promise.all(this.#commits), late.promise]);
+  /** Waits for the work, but at most for {@link WINDOW_MS_MAX}. Returns whether it has ended. */
+  async #endsSoon(work: Promise<unknown>): Promise<boolean> {
+    const late = Promise.withResolvers<boolean>();
+    const cancel = this.clock.after(WINDOW_MS_MAX, () => late.resolve(false));
+    const hasEnded = await Promise.race([work.then(() => true), late.promise]);
     cancel();
+    return hasEnded;
+  }
+
+  /** Whether an owned slot that takes writes has a committed row that was due at this time. */
+  #hasDue(atMs: number): boolean {
+    const owners = this.ownership.owners.values().filter((owner) => owner.writeRefusal() === undefined);
+    const slots = new Set(owners.map(({ slot }) => slot));
+    let row = 0;
+    do {
+      const { keys, next } = this.engine.scans.expiredKeys(row, STEP_ROWS, atMs, slots);
+      if (keys.length > 0) return true;
+      row = next;
+    } while (row > 0);
+    return false;
   }
 
   /**

@@ -12,6 +12,13 @@ export const AGING_MUTANTS: readonly Mutant[] = [
       "expired keys pile up",
     ],
     [
+      "a sweep waits for fields that expire after its start",
+      "node/expiry.ts",
+      "if (!this.#hasDue(startMs)) return;",
+      "",
+      "eviction never begins",
+    ],
+    [
       "a write is refused without a sweep",
       "node/reclaimer.ts",
       "return this.#isRunning;",

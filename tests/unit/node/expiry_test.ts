@@ -115,3 +115,20 @@ for (const how of ["a put", "a transaction", "a large command"]) {
     await write();
   });
 }
+
+for (const policy of ["noeviction", "allkeys-lru"]) {
+  Deno.test(`expiry: a sweep ends although further fields expire during each commit (${policy})`, async () => {
+    const { call, client, limit, run, stage } = await expiring({ msn: 1 });
+    const hashes = namesOf("hash", 300);
+    await call(hashes.map((key, i) => `HSETEX ${key} PX ${2000 + 50 * i} FIELDS 1 short 1`).join("; "));
+    await call(hashes.map((key) => `HSET ${key} lasting 1`).join("; "));
+    await limit(policy, 1000);
+    const owner = stage.ownerOf("key");
+    for (const { name } of stage.cluster.nodes) stage.cluster.network.slow(owner.name, name, 150);
+    await stage.pass(1500);
+    await call(`SET big ${VALUE.repeat(100)}`);
+    if (policy === "noeviction") return assertMatch(await call("SET more 1"), /^OOM/);
+    await stage.pass(3000);
+    assert((await run(client.databases.usage())).some(({ evictedKeys }) => evictedKeys > 0));
+  });
+}
