@@ -131,7 +131,7 @@ async function checkOwnHost(url: string): Promise<void> {
   assertEquals(await status("/readyz", { host: "balancer.test" }), 200);
   const longest = "%ff".repeat(4096);
   assertEquals((await fetched(`${url}console/keys.json?prefix=${longest}&from=${longest}`))[0], 200);
-  for (const query of ["key=a&db=65536", "key=a&db=-1", "key="]) {
+  for (const query of ["key=a&db=65536", "key=a&db=-1", "db=0"]) {
     assertEquals(await status(`/console/key.json?${query}`), 400, query);
   }
 }
