@@ -36,6 +36,7 @@ export const COMMANDS: ReadonlyMap<string, () => Promise<Command>> = new Map([
   ["ttl", async () => (await import("./ttl.ts")).ttlCommand],
   ["expire", async () => (await import("./ttl.ts")).expireCommand],
   ["txn", async () => (await import("./txn.ts")).txnCommand],
+  ["call", async () => (await import("./call.ts")).callCommand],
   ["list", async () => (await import("./listing.ts")).listCommand],
   ["count", async () => (await import("./listing.ts")).countCommand],
   ["watch", async () => (await import("./listing.ts")).watchCommand],

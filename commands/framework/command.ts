@@ -31,6 +31,8 @@ export interface Command {
   defaults?(typed: Context["typed"]): Partial<Config>;
   /** The allowed values of the first argument. Default: any. */
   readonly choices?: readonly string[];
+  /** Returns the words that the shell's Tab offers after these arguments, or undefined to offer keys. */
+  completions?(args: readonly string[]): Promise<readonly string[] | undefined>;
   /** For each of `choices`, its flags. A flag that none of them lists is for all. `run` refuses those of the others. */
   readonly flagsByChoice?: Readonly<Record<string, readonly string[]>>;
   /**

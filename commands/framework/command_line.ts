@@ -13,9 +13,9 @@ const HELP_FLAGS = [
   flag("help-all", "show the help, with all flags and settings"),
 ];
 
-/** Whether the word is a flag, or the `--` that ends the flags. `-` alone and negative numbers are not. */
+/** Whether the word is a flag, or the `--` that ends the flags. `-` alone and negative numbers, with `-inf`, are not. */
 export function isFlag(word: string): boolean {
-  return /^-(?!\.?\d|$)/.test(word);
+  return /^-(?!\.?\d|inf$|$)/i.test(word);
 }
 
 /**

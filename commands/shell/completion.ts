@@ -28,7 +28,7 @@ async function completeWord(shell: Shell, [first, ...args]: string[], typed: str
   const name = findName(first ?? "help", shell.names);
   if (name === undefined) return NOTHING;
   if (name === "help") return among(shell.names, typed);
-  const { flags, choices, usage } = await shell.commands.load(name);
+  const { flags, choices, usage, completions } = await shell.commands.load(name);
   if (typed.startsWith("--")) {
     return among(
       [...flags.map((flag) => flag.name), ...settingFlags(name)].map((flag) => `--${flag}`),
@@ -36,6 +36,14 @@ async function completeWord(shell: Shell, [first, ...args]: string[], typed: str
     );
   }
   if (choices !== undefined && args.length === 0) return among(choices, typed);
+  if (completions !== undefined) {
+    const words = await completions(args);
+    if (words === undefined) return await amongKeys(shell, typed);
+    const isUpperCase = /[A-Z]/.test(typed);
+    return isUpperCase
+      ? among(words.map((word) => word.toUpperCase()), typed.toUpperCase())
+      : among(words, typed);
+  }
   if (!/KEY|PREFIX/.test(usage) || (args.length > 0 && name === "put")) return NOTHING;
   return await amongKeys(shell, typed);
 }

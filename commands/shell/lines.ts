@@ -27,7 +27,7 @@ const DATABASE_0_ONLY = ["put", "del", "add", "expire", "txn", "dump", "explain"
 const READS_VALUES = ["put", "txn"];
 /** The shell's own commands, with their usage and summary. */
 const BUILT_IN = {
-  select: ["select N", "read Redis database N from now on"],
+  select: ["select N", "use Redis database N from now on"],
   help: ["help [COMMAND]", "print this list, or the help of a command"],
   exit: ["exit", "leave; Ctrl-D does the same"],
 } as const;
@@ -76,6 +76,9 @@ export class Shell {
       io.out(`database ${this.db}\n`);
       return ExitCode.done;
     }
+    if (name === "help" && rest.length > 1 && rest[0]!.text === "call") {
+      return await this.commands.run("call", ["--", "help", rest[1]!.text], io, this.session);
+    }
     if (name === "help") {
       const topic = rest[0]?.text ?? "help";
       const isOverview = findName(topic, Object.keys(BUILT_IN)) !== undefined;
@@ -86,7 +89,7 @@ export class Shell {
     const typed = commandLine(rest, command);
     if (this.db !== 0 && DATABASE_0_ONLY.includes(name)) {
       throw new UsageError(
-        `${name} works only on database 0, and ${this.db} is selected: type select 0, or use a Redis client`,
+        `${name} works only on database 0, and ${this.db} is selected: type select 0, or use call`,
       );
     }
     if (this.db !== 0 && command.flags.some((flag) => flag.name === "db")) typed.unshift(`--db=${this.db}`);
@@ -102,7 +105,11 @@ export class Shell {
     if (outside !== undefined) {
       throw new UsageError(`there is no command "${outside}" here: run kv ${outside}`);
     }
-    throw unknownCommand(typed, this.names, "; type help to see all commands");
+    throw unknownCommand(
+      typed,
+      this.names,
+      "; type help to see all commands, or call help for those of Redis",
+    );
   }
 
   async #overview(): Promise<string> {

@@ -73,6 +73,8 @@ export interface FrontEndOptions extends Pick<World, "clock" | "random" | "log" 
   readonly process?: ProcessFacts;
   /** Whether the front end answers the surveys of the console and of other front ends. */
   readonly answersSurveys?: boolean;
+  /** Whether it asks the other front ends, as for a script's text, although it answers no surveys itself. */
+  readonly asksOthers?: boolean;
   /**
    * Whether the front end runs in a standalone server, in one of several nodes, or apart from them. That decides what
    * it does with its connections after the process has stalled. The default is `standalone`.
@@ -249,11 +251,11 @@ export class FrontEnd implements Server {
   }
 
   get hasOtherFrontEnds(): boolean {
-    return this.world.answersSurveys === true;
+    return this.world.answersSurveys === true || this.world.asksOthers === true;
   }
 
   admitted(account: Account): void {
-    if (this.hasOtherFrontEnds && this.loading === undefined) this.#respondents.add(account);
+    if (this.world.answersSurveys && this.loading === undefined) this.#respondents.add(account);
   }
 
   /** Puts the present values of the parameters into force. */

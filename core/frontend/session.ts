@@ -138,7 +138,7 @@ export interface Server {
   /** The random ID that tells this front end from all others. */
   readonly id: string;
   readonly world: CommandContext["world"];
-  /** Whether this front end takes part in surveys, by which it asks other front ends and answers them. */
+  /** Whether this front end takes part in surveys, by which it asks other front ends. */
   readonly hasOtherFrontEnds: boolean;
   readonly parameters: ParameterStore;
   /** The limits in force, which change with the parameters. */

@@ -35,6 +35,7 @@ const CLIENTS = [
   "ttl",
   "expire",
   "txn",
+  "call",
   "list",
   "count",
   "watch",

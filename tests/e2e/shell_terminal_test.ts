@@ -28,6 +28,10 @@ Deno.test(
       { after: "nothing was done", type: 'put dash "-"\r' },
       { after: "created", type: "watch d\r" },
       { after: "put dash -", type: "\x03" },
+      { after: PROMPT, type: "call blpo\tqueue 0\r" },
+      { after: "queue 0\r\n", type: "\x03" },
+      { after: PROMPT, type: "call rpush queue job\r" },
+      { after: "job\r\n1", type: "" },
       { after: PROMPT, type: "del --prefix d\r" },
       { after: "to go on", type: "\x03" },
       { after: PROMPT, type: "\x04" },
@@ -35,6 +39,7 @@ Deno.test(
 
     assert(await kv("get", "large") === `${large}\n`);
     assertEquals(await kv("get", "lines", "dash", "never"), 'lines\t"one\\ntwo"\ndash\t-\n');
+    assertEquals(await kv("get", "queue"), "job\n");
     assertMatch(shown, /to go on:\n\^C\ninterrupted: nothing was done\n/);
   },
 );

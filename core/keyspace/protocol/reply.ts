@@ -180,11 +180,14 @@ export type Decoded<E = never> = string | number | null | E | readonly Decoded<E
 /**
  * The inverse of {@link encodeReply}: the reply that begins at `at`, and its end. Both protocols give the value
  * of RESP2. Undefined if the reply is incomplete.
+ *
+ * @param integerOf converts the digits of an integer. The default rounds beyond 2^53.
  */
 export function decodeReply<E>(
   text: ReplyText,
   errorOf: (message: string) => E,
   at = 0,
+  integerOf: (digits: string) => number | NoInfer<E> = Number,
 ): [reply: Decoded<E>, end: number] | undefined {
   const lineEnd = text.indexOf("\r\n", at);
   if (lineEnd < 0) return undefined;
@@ -196,8 +199,8 @@ export function decodeReply<E>(
   if (mark === "_") return [null, end];
   if (mark === "#") return [Number(line === "t"), end];
   if (!":$=*%~>".includes(mark) || !/^-?\d+$/.test(line)) throw new Error(`no RESP reply at byte ${at}`);
+  if (mark === ":") return [integerOf(line), end];
   const number = Number(line);
-  if (mark === ":") return [number, end];
   if (number < 0) return [null, end];
   if (mark === "$" || mark === "=") {
     const from = mark === "=" ? end + "txt:".length : end;
@@ -205,7 +208,7 @@ export function decodeReply<E>(
   }
   const items: Decoded<E>[] = [];
   while (items.length < (mark === "%" ? 2 * number : number)) {
-    const item = decodeReply(text, errorOf, end);
+    const item = decodeReply(text, errorOf, end, integerOf);
     if (item === undefined) return undefined;
     items.push(item[0]);
     end = item[1];

@@ -13,7 +13,7 @@ export const LEVELS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["server"],
     ["bench", "export", "restore"],
     ["archive", "import", "up"],
-    ["admin", "backup", "process", "shell"],
+    ["admin", "backup", "call", "process", "shell"],
     ["bulk", "keyspace", "redis", "status"],
     ["framework"],
   ],
