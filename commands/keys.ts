@@ -9,14 +9,16 @@ import {
   type FlagValues,
   outputFlag,
   printOutcome,
+  refuseTyped,
   UsageError,
 } from "./framework/command.ts";
 import { bytesOf, quoted, readValue } from "./framework/io.ts";
 import { NOT_FOUND } from "./get.ts";
+import { leadingField } from "./keyspace/fields.ts";
 import { warnOfWildcard } from "./listing.ts";
 import { confirmed } from "./admin/steps.ts";
 import type { TtlOptions, WriteOptions, WriteResult } from "../core/client/api.ts";
-import { PartialFailure } from "../core/client/bulk.ts";
+import { PartialFailure, writeAll } from "../core/client/bulk.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { excerpt, jsonField } from "../core/platform/text.ts";
 
@@ -107,16 +109,16 @@ function amountOf(typed: string): number {
 }
 
 export const delCommand: Command = {
-  summary: "delete a key, or all with a prefix",
-  usage: "del KEY [flags]",
+  summary: "delete keys, or all with a prefix",
+  usage: "del KEY... [flags]",
   description:
     `Deletes the key, and prints "deleted". If the key is missing or the condition of --if-version fails,
-the exit code is 1.
+the exit code is 1. Several keys get a line each, and are not deleted atomically: kv txn does that.
 
 With --prefix it asks for confirmation, deletes all keys with that prefix, and prints their number.
 That is not atomic: if it fails halfway, it prints the number so far, and the exit code is 5.`,
-  examples: ["kv del a", "kv del a --if-version 7", "kv del --prefix session:"],
-  arity: [0, 1],
+  examples: ["kv del a b c", "kv del a --if-version 7", "kv del --prefix session:"],
+  arity: [0, 10_000],
   isShortLived: true,
   flags: [
     ...clientFlags,
@@ -135,12 +137,31 @@ That is not atomic: if it fails halfway, it prints the number so far, and the ex
       throw new UsageError("--prefix and --if-version cannot be combined: a version belongs to one key");
     }
     if (prefix !== undefined) return await deleteAll(context, prefix);
+    if (args.length > 1) return await deleteSeveral(context);
     const key = args[0]!;
     const options = writeOptions(flags);
     const client = await connect();
     return report(context, key, await client.delete(bytesOf(key), options));
   },
 };
+
+async function deleteSeveral(context: Context): Promise<number> {
+  const { io, args, typed } = context;
+  refuseTyped(typed, ["if-version"], (flag) => `${flag} needs a single KEY: a version belongs to one key`);
+  const keys = [...new Set(args)];
+  if (keys.includes("")) throw new UsageError("a key is empty, so nothing was deleted");
+  const client = await context.connect();
+  const deletes = keys.map((key) => client.delete(bytesOf(key)));
+  const settled = await Promise.allSettled(deletes);
+  for (const [i, each] of settled.entries()) {
+    if (each.status === "rejected") continue;
+    const { outcome, version } = each.value;
+    const line = `${leadingField(io, bytesOf(keys[i]!))}\t${outcomeText(each.value)}\n`;
+    printOutcome(context, { ...keyField(keys[i]!), outcome, version }, line);
+  }
+  const results = await writeAll(deletes, "deleting");
+  return results.every(({ outcome }) => outcome === "deleted") ? ExitCode.done : ExitCode.notFound;
+}
 
 async function deleteAll(context: Context, prefix: string): Promise<number> {
   const client = await context.connect();

@@ -8,14 +8,16 @@ import {
   flag,
   outputFlag,
   printResult,
+  refuseTyped,
   UsageError,
 } from "./framework/command.ts";
 import { bytesOf, type Io, jsonLine, oneWord, quoted, stopSignal } from "./framework/io.ts";
 import { contentField, leadingField } from "./keyspace/fields.ts";
 import { databaseFlag, databaseOf, listKeys } from "./keyspace/stored.ts";
+import type { ChildOptions } from "./process/child.ts";
 import { databasesToList } from "../core/bulk/listing.ts";
 import type { Change, Listed } from "../core/client/api.ts";
-import { jsonField } from "../core/platform/text.ts";
+import { jsonField, utf8 } from "../core/platform/text.ts";
 
 export const listCommand: Command = {
   summary: "print the keys that begin with a prefix",
@@ -110,22 +112,37 @@ export const countCommand: Command = {
 
 export const watchCommand: Command = {
   summary: "print the keys with a prefix, then their changes",
-  usage: "watch [PREFIX] [flags]",
+  usage: "watch [PREFIX] [flags] [-- COMMAND...]",
   description:
     `Prints the keys with the prefix, and then each change, until Ctrl-C. The changes of one key come in
 order, also across failovers: "put KEY VALUE", "del KEY" and "expired KEY". Keys and values with
 spaces are quoted. "gap" means that changes may be missing; the current state of each key follows.
-A collection is printed as "changed KEY (hash)", without its members; in JSON with "collection".`,
-  examples: ["kv watch settings:", "kv watch jobs: --limit 1 --output json"],
+A collection is printed as "changed KEY (hash)", without its members; in JSON with "collection".
+
+With a command after the prefix, it runs that for each event in place of printing it, one at a time.
+The command gets the value on standard input, and KV_WATCH_EVENT, KV_WATCH_KEY, KV_WATCH_KEY_BASE64
+and KV_WATCH_VERSION. If it fails, the watch ends with its exit code.`,
+  examples: [
+    "kv watch settings:",
+    "kv watch jobs: --limit 1 --output json",
+    "kv watch settings: -- ./reload.sh",
+  ],
+  takesCommand: true,
   arity: [0, 1],
-  flags: [...clientFlags, outputFlag, databaseFlag, flag("limit N", "stop after N lines", { min: 1 })],
-  async run({ io, args, flags, connect }) {
+  flags: [...clientFlags, outputFlag, databaseFlag, flag("limit N", "stop after N events", { min: 1 })],
+  async run({ io, args, flags, typed, connect, userCommand = [] }) {
     const db = databaseOf(flags) ?? 0;
+    const hasCommand = userCommand.length > 0;
+    if (hasCommand) {
+      refuseTyped(typed, ["output"], (flag) => `${flag} has no effect with a command: leave it out`);
+    }
     const stop = new AbortController();
     const changes = (await connect()).databases.watch(db, { prefix: bytesOf(args[0] ?? "") }, {
       signal: stop.signal,
     });
-    void stopSignal(io, ["SIGINT", "SIGTERM"], "").then(() => stop.abort());
+    using supervisor = hasCommand ? new (await import("./process/child.ts")).Supervisor(io) : undefined;
+    if (supervisor === undefined) void stopSignal(io, ["SIGINT", "SIGTERM"], "").then(() => stop.abort());
+    else supervisor.stopped.addEventListener("abort", () => stop.abort());
     const json = flags.required("output") === "json";
     let left = flags.integer("limit") ?? Infinity;
     let isEmpty = true;
@@ -133,8 +150,10 @@ A collection is printed as "changed KEY (hash)", without its members; in JSON wi
       if (change.type === "ready" && isEmpty) warnOfWildcard(io, args[0]);
       isEmpty = false;
       if (change.type === "ready") continue;
-      io.out(json ? jsonLine(changeJson(change)) : changeText(change));
-      if (--left === 0) break;
+      if (supervisor === undefined) io.out(json ? jsonLine(changeJson(change)) : changeText(change));
+      const code = await supervisor?.run(userCommand, handedOver(change)) ?? ExitCode.done;
+      if (code !== ExitCode.done) return code;
+      if (--left === 0 || stop.signal.aborted) break;
     }
     return ExitCode.done;
   },
@@ -149,15 +168,31 @@ async function* untilAborted<T>(items: AsyncIterable<T>, signal: AbortSignal): A
   }
 }
 
+/** The variables and the input from which the user's command learns of a change. */
+function handedOver(change: Exclude<Change, { readonly type: "ready" }>): ChildOptions {
+  const none = new Uint8Array(0);
+  const { key, version } = change.type === "gap" ? { key: none, version: "" } : change;
+  const env = {
+    KV_WATCH_EVENT: eventName(change),
+    // A variable cannot hold other bytes than text without NUL.
+    KV_WATCH_KEY: key.includes(0) ? "" : utf8(key) ?? "",
+    KV_WATCH_KEY_BASE64: key.toBase64(),
+    KV_WATCH_VERSION: `${version}`,
+  };
+  return { env, input: change.type === "put" ? change.value : none };
+}
+
+function eventName(change: Exclude<Change, { readonly type: "ready" }>): string {
+  if (change.type === "delete") return change.expired ? "expired" : "del";
+  // Not "put": a program that copies puts would store the type as a value.
+  return change.type === "put" && change.collection !== undefined ? "changed" : change.type;
+}
+
 function changeText(change: Exclude<Change, { readonly type: "ready" }>): string {
   if (change.type === "gap") return "gap\n";
-  const key = oneWord(change.key);
-  // Not "put": a program that copies puts would store the type as a value.
-  if (change.type === "put" && change.collection !== undefined) {
-    return `changed ${key} (${change.collection})\n`;
-  }
-  if (change.type === "put") return `put ${key} ${oneWord(change.value)}\n`;
-  return `${change.expired ? "expired" : "del"} ${key}\n`;
+  const event = `${eventName(change)} ${oneWord(change.key)}`;
+  if (change.type === "delete") return `${event}\n`;
+  return `${event} ${change.collection === undefined ? oneWord(change.value) : `(${change.collection})`}\n`;
 }
 
 function changeJson(change: Exclude<Change, { readonly type: "ready" }>): unknown {

@@ -37,6 +37,7 @@ export const COMMANDS: ReadonlyMap<string, () => Promise<Command>> = new Map([
   ["expire", async () => (await import("./ttl.ts")).expireCommand],
   ["txn", async () => (await import("./txn.ts")).txnCommand],
   ["call", async () => (await import("./call.ts")).callCommand],
+  ["lock", async () => (await import("./lock.ts")).lockCommand],
   ["list", async () => (await import("./listing.ts")).listCommand],
   ["count", async () => (await import("./listing.ts")).countCommand],
   ["watch", async () => (await import("./listing.ts")).watchCommand],
@@ -194,10 +195,13 @@ async function runCommand(
 ): Promise<number> {
   const command = await loadCommand(name);
   const settings = settingFlags(name);
-  const { args, flags, typed } = parseCommandLine(words, command, settings);
+  const { args, flags, typed, userCommand } = parseCommandLine(words, command, settings);
   if (flags.boolean("help") || flags.boolean("help-all")) {
     io.out(await commandHelp(name, flags.boolean("help-all")));
     return ExitCode.done;
+  }
+  if (userCommand !== undefined && session !== undefined) {
+    throw new UsageError(`the shell starts no programs: run kv ${name} outside of it`);
   }
   if (command.choices !== undefined) checkChoice(name, args[0]!, command.choices);
   const given: Context["typed"] = {
@@ -240,7 +244,7 @@ async function runCommand(
   io.signal?.addEventListener("abort", closeClients);
   try {
     io.signal?.throwIfAborted();
-    return await command.run({ io, args, flags, typed, config, connect: open, commands });
+    return await command.run({ io, args, flags, typed, userCommand, config, connect: open, commands });
   } finally {
     closeClients();
   }

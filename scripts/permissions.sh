@@ -73,8 +73,10 @@ kv_starts_with() {
 }
 
 # True for `server` and `up ... --zookeeper`. They start kv itself, by the path in KV_SELF, and Java wherever that is.
+# Also true for a command line that may name a program of the user's.
 kv_starts_processes() {
   [[ ${1:-} != server ]] || return 0
+  case " $* " in *" lock"*" -- "* | *" watch"*" -- "*) return 0 ;; esac
   # Flags may come before the command.
   [[ ${1:-} == up || (${1:-} == -* && " $* " == *" up "*) ]] || return 1
   local argument

@@ -27,6 +27,8 @@ export interface Command {
    * typed; see `directiveLength`.
    */
   readonly takesDirectives?: boolean;
+  /** True if a `--` after the most arguments that `arity` allows begins a command of the user's. */
+  readonly takesCommand?: boolean;
   /** Returns the settings whose default differs for this command. */
   defaults?(typed: Context["typed"]): Partial<Config>;
   /** The allowed values of the first argument. Default: any. */
@@ -48,6 +50,8 @@ export interface Context {
   /** The positional arguments. */
   readonly args: readonly string[];
   readonly flags: FlagValues;
+  /** The words of the user's command, or undefined if none begins. See `Command.takesCommand`. */
+  readonly userCommand?: readonly string[] | undefined;
   /** The flags that the user typed, by name without dashes. Defaults are not among them. */
   readonly typed: Readonly<Record<string, unknown>>;
   /** The settings: flags override `cfg.yaml`, which overrides the defaults. */

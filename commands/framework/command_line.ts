@@ -24,10 +24,16 @@ export function isFlag(word: string): boolean {
  */
 export function parseCommandLine(
   words: readonly string[],
-  command: Pick<Command, "flags" | "arity" | "usage" | "takesDirectives">,
+  command: Pick<Command, "flags" | "arity" | "usage" | "takesDirectives" | "takesCommand">,
   settings: readonly string[],
-): Pick<Context, "args" | "flags" | "typed"> {
-  const { args, typed } = splitCommandLine(words, command.flags, settings, command.takesDirectives);
+): Pick<Context, "args" | "flags" | "typed" | "userCommand"> {
+  const end = endOfOwnWords(words, command, settings);
+  const { args, typed } = splitCommandLine(
+    words.slice(0, end),
+    command.flags,
+    settings,
+    command.takesDirectives,
+  );
   if (!HELP_FLAGS.some(({ name }) => typed[name] === true)) {
     for (const flag of command.flags) {
       const value = typed[flag.name];
@@ -35,7 +41,21 @@ export function parseCommandLine(
     }
     checkArity(args, command);
   }
-  return { args, flags: new FlagValues(command.flags, typed), typed };
+  const userCommand = end < words.length ? { userCommand: words.slice(end + 1) } : {};
+  return { args, flags: new FlagValues(command.flags, typed), typed, ...userCommand };
+}
+
+/** Returns the index of the `--` that begins the user's command, or the number of words. An earlier `--` ends the flags. */
+export function endOfOwnWords(
+  words: readonly string[],
+  { flags, takesCommand, arity: [, most] = [0, 0] }: Pick<Command, "flags" | "arity" | "takesCommand">,
+  settings: readonly string[],
+): number {
+  if (!takesCommand) return words.length;
+  const end = words.findIndex((word, i) =>
+    word === "--" && splitCommandLine(words.slice(0, i), flags, settings).args.length >= most
+  );
+  return end < 0 ? words.length : end;
 }
 
 /**

@@ -38,7 +38,7 @@ Use it
   get, put, del, add, txn    read and write keys
   ttl, expire                read and change when a key expires
   list, count, watch, dump   work on many keys
-  call                       run a Redis command on data of any type
+  call, lock                 run a Redis command on data, or a program under a lock
 
 Operate it
   status, health, explain    show the health of the cluster, of one server, or where a key is

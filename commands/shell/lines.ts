@@ -7,7 +7,7 @@ import { checkDatabaseExists, parseDatabase } from "../keyspace/stored.ts";
 import { splitWords, type Word } from "./words.ts";
 import type { Client } from "../../core/client/api.ts";
 
-/** The commands that the shell does not offer. They run servers, or need standard input or output for themselves. */
+/** The commands that the shell does not offer. They run servers or programs, or need standard input or output for themselves. */
 const OUTSIDE_ONLY = [
   "up",
   "server",
@@ -16,6 +16,7 @@ const OUTSIDE_ONLY = [
   "data",
   "standby",
   "redis",
+  "lock",
   "export",
   "import",
   "completion",

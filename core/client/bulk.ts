@@ -53,15 +53,18 @@ class Tally {
 }
 
 /**
- * Waits for the puts of `Client.putMany`. Rejects with a `PartialFailure` if one failed and others may have been
+ * Waits for concurrent puts or deletes. Rejects with a `PartialFailure` if one failed and others may have been
  * written.
  */
-export async function putAll(writes: readonly Promise<WriteResult>[]): Promise<WriteResult[]> {
+export async function writeAll(
+  writes: readonly Promise<WriteResult>[],
+  verb: "deleting" | "writing",
+): Promise<WriteResult[]> {
   const tally = new Tally();
   try {
     return await tally.add(writes);
   } catch (error) {
-    throw tally.failure(error, "writing");
+    throw tally.failure(error, verb);
   }
 }
 

@@ -26,7 +26,7 @@ import type {
   WriteResult,
 } from "./api.ts";
 import { bytesOf, checkedTtlMs, checkSizes } from "./arguments.ts";
-import { deleteAll, putAll } from "./bulk.ts";
+import { deleteAll, writeAll } from "./bulk.ts";
 import { browse, describe, killScripts, pauseExpiry, scan, sizes, usage } from "./databases.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { fill } from "./fill.ts";
@@ -194,7 +194,7 @@ class KvClient implements Client {
   putMany(entries: readonly (readonly [Key, Value])[], options?: WriteOptions): Promise<WriteResult[]> {
     const put = ([key, value]: readonly [Key, Value]) =>
       this.#run<WriteResult>(OperationKind.PUT, key, value, options);
-    return this.#unlessFull(() => putAll(entries.map(put)));
+    return this.#unlessFull(() => writeAll(entries.map(put), "writing"));
   }
 
   list(prefix: Key, options: ListOptions = {}): AsyncIterable<Listed> {

@@ -36,6 +36,7 @@ const CLIENTS = [
   "expire",
   "txn",
   "call",
+  "lock",
   "list",
   "count",
   "watch",

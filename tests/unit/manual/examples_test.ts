@@ -3,7 +3,11 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { invocationsIn } from "./shell_lines.ts";
 import type { Command } from "../../../commands/framework/command.ts";
-import { parseCommandLine, splitCommandLine } from "../../../commands/framework/command_line.ts";
+import {
+  endOfOwnWords,
+  parseCommandLine,
+  splitCommandLine,
+} from "../../../commands/framework/command_line.ts";
 import { COMMANDS, locateCommand } from "../../../commands/program.ts";
 import { confOf } from "../../../core/host/conf/conf.ts";
 import { confFileIn, readDirectives } from "../../../commands/server/arguments.ts";
@@ -29,8 +33,9 @@ async function parse(words: readonly string[]): Promise<void> {
   // `help` and `version` have no table.
   if (command === undefined) return;
   const settings = settingFlags(name);
+  const all = [...before, ...after];
   const { args, typed } = splitCommandLine(
-    [...before, ...after],
+    all.slice(0, endOfOwnWords(all, command, settings)),
     command.flags,
     settings,
     command.takesDirectives,

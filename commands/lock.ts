@@ -1,0 +1,77 @@
+/** `kv lock`: holds a lock while a command runs, or until a signal. */
+
+import {
+  clientFlags,
+  type Command,
+  type Context,
+  ExitCode,
+  flag,
+  UnfinishedError,
+  UsageError,
+} from "./framework/command.ts";
+import { Supervisor } from "./process/child.ts";
+import { onAbort } from "../core/client/abort.ts";
+import type { Lock } from "../core/client/api.ts";
+import { messageOf } from "../core/platform/errors.ts";
+
+export const lockCommand: Command = {
+  summary: "run a command under a lock",
+  usage: "lock NAME [flags] [-- COMMAND...]",
+  description:
+    `Waits for the lock, runs the command, releases the lock, and exits with the command's exit code.
+Waiters get the lock in the order of arrival. The command finds the fencing token, which rises with
+each holder, in KV_LOCK_TOKEN. SIGINT, SIGTERM, SIGHUP and SIGQUIT are passed on to it.
+
+If the lock cannot be renewed, kv kills the command's process group before the lock expires, and the
+exit code is 4. Without a command, it prints the token, and holds the lock until Ctrl-C.`,
+  examples: ["kv lock migration -- ./migrate.sh --all", "kv lock report --wait 0s --ttl 30s -- make report"],
+  arity: [1, 1],
+  takesCommand: true,
+  flags: [
+    ...clientFlags,
+    flag("ttl DURATION", "the lock expires this long after its holder has crashed (default 10s)"),
+    flag("wait DURATION", "give up after this duration, with exit code 3 (default: never)"),
+  ],
+  async run(context) {
+    const { io, args: [name], flags, userCommand } = context;
+    if (userCommand?.length === 0) throw new UsageError("the command after -- is missing");
+    const ttlMs = flags.duration("ttl");
+    const waitMs = flags.duration("wait");
+    const client = await context.connect();
+    using supervisor = new Supervisor(io);
+    let dequeued: Promise<void> | undefined;
+    try {
+      await using lock = await client.lock(name!, {
+        ...ttlMs !== undefined && { ttlMs },
+        ...waitMs !== undefined && { waitMs },
+        signal: supervisor.stopped,
+        onBackgroundWork: (work) => dequeued = work,
+      });
+      return supervisor.signalCode ?? await hold(context, lock, supervisor);
+    } catch (error) {
+      if (supervisor.signalCode === undefined || error instanceof UnfinishedError) throw error;
+      return supervisor.signalCode;
+    } finally {
+      // A ticket that stayed in the queue would hold up the next waiter until its TTL expires.
+      await dequeued;
+    }
+  },
+};
+
+/** Does what the lock was taken for, and resolves with the exit code. */
+async function hold(
+  { io, userCommand }: Context,
+  { token, lost }: Lock,
+  supervisor: Supervisor,
+): Promise<number> {
+  lost.throwIfAborted();
+  if (userCommand === undefined) {
+    io.out(`${token}\n`);
+    await new Promise<void>((resolve) => onAbort(AbortSignal.any([lost, supervisor.stopped]), resolve));
+    if (lost.aborted) throw new UnfinishedError(messageOf(lost.reason));
+    return ExitCode.done;
+  }
+  const code = await supervisor.run(userCommand, { env: { KV_LOCK_TOKEN: `${token}` }, kill: lost });
+  if (lost.aborted) throw new UnfinishedError(`${messageOf(lost.reason)}. The command was killed`);
+  return code;
+}
