@@ -25,6 +25,7 @@ import { CLOCK_MUTANTS } from "./clocks.ts";
 import { CLUSTER_MUTANTS } from "./cluster.ts";
 import { COMPATIBILITY_MUTANTS } from "./compatibility.ts";
 import { COLLECTION_MUTANTS } from "./collections.ts";
+import { COMMAND_LINE_MUTANTS } from "./command_line.ts";
 import { COSTLY_TEXT_MUTANTS } from "./costly_texts.ts";
 import { DIFFERENCE_MUTANTS } from "./differences.ts";
 import { DATABASE_MUTANTS } from "./databases.ts";
@@ -152,6 +153,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SIZE_MUTANTS,
   ...SECOND_FAULT_MUTANTS,
   ...COSTLY_TEXT_MUTANTS,
+  ...COMMAND_LINE_MUTANTS,
   ...NEXT_PASSWORD_MUTANTS,
   ...SHARD_PORT_MUTANTS,
   ...SHARED_CONNECTION_MUTANTS,
