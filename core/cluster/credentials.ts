@@ -140,6 +140,11 @@ export class Credentials implements TokenJudge {
     return this.needsLogin || this.needsOperator;
   }
 
+  /** Whether the process has no TLS, and gives every caller all rights. */
+  get admitsAnybody(): boolean {
+    return !this.hasTls && !this.isGuarded;
+  }
+
   /** Whether the gRPC port admits everybody without TLS, because servers that show no token may still call it. */
   get admitsOldServers(): boolean {
     const { ring } = this.rings;

@@ -5,9 +5,10 @@ import type { LocalServer } from "./local_server.ts";
 import { type Member, MemberFiles } from "./member_files.ts";
 import { secretOf } from "./secret_switch.ts";
 import type { LocalZooKeeper, VoterList } from "./zookeeper.ts";
+import type { Credentials } from "../cluster/credentials.ts";
 import type { Secrets } from "../cluster/secrets.ts";
 import { type Config, namedZone } from "../platform/config.ts";
-import { KvError } from "../platform/errors.ts";
+import { KvError, quietly } from "../platform/errors.ts";
 import type { Address } from "../platform/ports.ts";
 import type { TlsWorld } from "../tls/transition.ts";
 import type { Silences } from "../platform/silences.ts";
@@ -39,6 +40,7 @@ export interface PeerOptions {
    * one.
    */
   readonly secrets: Secrets;
+  readonly credentials: Pick<Credentials, "admitsAnybody" | "isGuarded">;
   /** The ring in the embedded coordinator, if the directory has ever run alone. */
   readonly standaloneRing: Ring | undefined;
   /**
@@ -106,12 +108,27 @@ export class LocalState {
    * `generation` is undefined for an ensemble that release 0.4 has founded.
    */
   save(generation: Generation | undefined): void {
-    const member = generation && { address: this.options.address, generation };
+    const member = generation && this.#marked({ address: this.options.address, generation });
     if (generation !== undefined) this.options.secrets.adopt(secretOf(generation));
     this.files.save(member);
     this.#member = member;
     this.#isMember = true;
     this.#aloneSince = undefined;
+  }
+
+  /** Records that a stranger may know the generation's key, if that is so. Call it before a caller gets a greeting. */
+  noteExposure(): void {
+    const member = this.#member && this.#marked(this.#member);
+    if (member === this.#member) return;
+    this.#member = member;
+    // A machine must greet with a full disk too. The others keep their own records.
+    if (!this.files.isDrained()) quietly(() => this.files.save(member));
+  }
+
+  /** Returns the member with its generation marked as exposed, if this machine admits anybody. */
+  #marked(member: Member): Member {
+    if (member.generation.isExposed || !this.options.credentials.admitsAnybody) return member;
+    return { ...member, generation: { ...member.generation, isExposed: true } };
   }
 
   /** Lets the directory start without peers, after `kv admin recover --alone`. */
@@ -150,6 +167,7 @@ export class LocalState {
       canVote: generation?.isOpen !== false && this.server.canVote,
       serves: hasJoined && this.server.session !== undefined,
       isSwitching: this.options.secrets.isSwitching,
+      admitsAnybody: this.options.credentials.admitsAnybody || undefined,
       voters: [...voters],
       votersVersion: version,
       mates: [],

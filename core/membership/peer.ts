@@ -22,7 +22,13 @@ import type { Round } from "./patience.ts";
 import { PortWatch } from "./port_watch.ts";
 import { problemOf } from "./problems.ts";
 import { planRecovery } from "./recovery.ts";
-import { isRotated, rotationOf, SecretSwitch } from "./secret_switch.ts";
+import {
+  isRotated,
+  mustReplaceExposed,
+  obstacleToRotation,
+  rotationOf,
+  SecretSwitch,
+} from "./secret_switch.ts";
 import { isDrainedAddress } from "./strangers.ts";
 import { awaitOtherLeader, canCommit } from "./succession.ts";
 import { surveyOf } from "./survey.ts";
@@ -42,6 +48,7 @@ import type { GracefulStop } from "../platform/graceful_stop.ts";
 import { SINGLE_SLOT } from "../platform/limits.ts";
 import type { Address, Call, Cancel, Services } from "../platform/ports.ts";
 import { isTlsStage } from "../tls/transition.ts";
+import { allServersLogIn } from "../ring/features.ts";
 import { isStraggler, membersOf, settingsDifference } from "../ring/ring.ts";
 import { admin } from "../rpc/messages.ts";
 import { peers } from "../rpc/server_messages.ts";
@@ -140,6 +147,7 @@ export class Peer {
     this.#isJoining = node.clusterId === undefined;
     services.unary(peers.hello, ({ address, wantsProof }) => {
       if (address !== "") this.#callers.set(address, this.options.world.clock.monotonicMs());
+      state.noteExposure();
       return wantsProof ? this.#provenGreeting() : this.#greeting();
     });
     services.unary(peers.report, (request) => state.report(request));
@@ -189,7 +197,7 @@ export class Peer {
    * @param tlsEndId identifies the end of a transition to TLS. For that, the secret changes only once
    */
   async rotateSecret(call: Call, tlsEndId?: string): Promise<void> {
-    const { clock, log } = this.options.world;
+    const { clock } = this.options.world;
     const generation = await this.#changes.run(async () => {
       if (this.#isHalted) {
         throw new KvError("refused", "this machine is stopping, or has been told to run alone");
@@ -198,13 +206,7 @@ export class Peer {
       if (tlsEndId !== undefined && survey.own.generation?.tlsEndId === tlsEndId) {
         return survey.own.generation;
       }
-      const rotation = rotationOf(survey, {
-        ...this.#founder.newGeneration(survey, Origin.ROTATION),
-        tlsEndId,
-      });
-      await this.#join(rotation, survey);
-      log("info", "the machines change to a new secret, and restart their ZooKeepers");
-      return rotation;
+      return await this.#beginRotation(survey, tlsEndId);
     });
     while (!isRotated(this.#lastSurvey(), generation)) {
       if (this.#isHalted || call.timeLeftMs() === 0) {
@@ -212,6 +214,16 @@ export class Peer {
       }
       await clock.sleep(BUSY_PAUSE_MS);
     }
+  }
+
+  async #beginRotation(survey: Survey, tlsEndId?: string): Promise<Generation> {
+    const rotation = rotationOf(survey, {
+      ...this.#founder.newGeneration(survey, Origin.ROTATION),
+      tlsEndId,
+    });
+    await this.#join(rotation, survey);
+    this.options.world.log("info", "the machines change to a new secret, and restart their ZooKeepers");
+    return rotation;
   }
 
   /** Stops this machine's ZooKeeper. If that has served, it waits until the others do without it. */
@@ -407,7 +419,20 @@ export class Peer {
       this.coordinator.admit();
     }
     await this.#secretSwitch.advance(survey, this.#server.session);
-    await this.#changeVoters(survey);
+    if (this.#isRotationDue(survey)) await this.#beginRotation(survey);
+    else await this.#changeVoters(survey);
+  }
+
+  /** Whether the cluster has come to need a login, and this machine can now replace the secret from before. */
+  #isRotationDue(survey: Survey): boolean {
+    const ring = this.#state.node.lastRing;
+    // A machine of 0.9 does not say whether it admits anybody.
+    if (ring === undefined || !allServersLogIn(ring)) return false;
+    if (!this.options.credentials.isGuarded || !mustReplaceExposed(survey)) return false;
+    const reason = obstacleToRotation(survey);
+    if (reason === undefined) return true;
+    this.#logRarely("the secret from before the password is still valid", { reason });
+    return false;
   }
 
   #roundOf(survey: Survey): Round {

@@ -7,6 +7,7 @@ import { protectTree } from "../cluster/registry.ts";
 import type { Secrets } from "../cluster/secrets.ts";
 import type { Session } from "../coordination/coordinator.ts";
 import { hashOfToken } from "../tls/certificates.ts";
+import { known } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
 import { type Generation, type Greeting, Origin } from "../../proto/gen/kv/v1/peers.ts";
 
@@ -26,6 +27,31 @@ export function isSwitched({ origin }: Generation): boolean {
   return origin === Origin.UPGRADE || origin === Origin.ROTATION;
 }
 
+/** Returns why not every member could follow a change of the secret at once, or undefined if all can. */
+export function obstacleToRotation(survey: Survey): string | undefined {
+  const { generation, ringMembers, serves } = survey.own;
+  const mates = generationMates(survey);
+  if (generation === undefined) {
+    return "ZooKeeper has no certificate yet. Start all machines with the same --peers";
+  }
+  if (!serves) return "ZooKeeper does not serve on this machine. See kv status";
+  const missing = ringMembers.find(({ nodeId }) => !mates.some((mate) => mate.nodeId === nodeId));
+  if (missing !== undefined) {
+    return `${missing.address} does not answer. Start it, or remove it with kv admin drain`;
+  }
+  return mates.some(({ isSwitching }) => isSwitching) ? "it is changing already. Try again later" : undefined;
+}
+
+/**
+ * Whether this machine should replace a secret that anybody could fetch. The first machine that serves does so, once no
+ * machine would give the next secret away too.
+ */
+export function mustReplaceExposed(survey: Survey): boolean {
+  const mates = generationMates(survey);
+  return mates.some(({ generation }) => generation?.isExposed) &&
+    !mates.some(({ admitsAnybody }) => admitsAnybody) && mates.find(({ serves }) => serves) === survey.own;
+}
+
 /**
  * Returns the generation for a change of the secret. It has the certificate of `fresh`, and keeps the data and the
  * voters of the present ZooKeeper ensemble.
@@ -33,23 +59,13 @@ export function isSwitched({ origin }: Generation): boolean {
  * @throws KvError `refused` unless every member can follow at once
  */
 export function rotationOf(survey: Survey, fresh: Generation): Generation {
-  const { generation, ringMembers, serves } = survey.own;
-  const mates = generationMates(survey);
-  const refuse = (why: string) => new KvError("refused", `the secret cannot change now: ${why}`);
-  if (generation === undefined) {
-    throw refuse("ZooKeeper has no certificate yet. Start all machines with the same --peers");
-  }
-  if (!serves) throw refuse("ZooKeeper does not serve on this machine. See kv status");
-  const missing = ringMembers.find(({ nodeId }) => !mates.some((mate) => mate.nodeId === nodeId));
-  if (missing !== undefined) {
-    throw refuse(`${missing.address} does not answer. Start it, or remove it with kv admin drain`);
-  }
-  if (mates.some(({ isSwitching }) => isSwitching)) throw refuse("it is changing already. Try again later");
+  const obstacle = obstacleToRotation(survey);
+  if (obstacle !== undefined) throw new KvError("refused", `the secret cannot change now: ${obstacle}`);
   return {
     ...fresh,
     isOpen: true,
-    ensembleId: ensembleOf(generation),
-    participants: mates.map(({ nodeId, address }) => ({ nodeId, address })),
+    ensembleId: ensembleOf(known(survey.own.generation, "the generation before a rotation")),
+    participants: generationMates(survey).map(({ nodeId, address }) => ({ nodeId, address })),
     firstVoters: [...newestVoters(survey).voters],
   };
 }

@@ -27,7 +27,9 @@ interface JoinOptions {
 }
 
 export interface PeersOptions
-  extends JoinOptions, Omit<PeerOptions, "zooKeeper" | "secrets" | "standaloneRing" | "failed" | "retired"> {
+  extends
+    JoinOptions,
+    Omit<PeerOptions, "credentials" | "zooKeeper" | "secrets" | "standaloneRing" | "failed" | "retired"> {
   readonly prepareZooKeeper: () => Promise<PeerOptions["zooKeeper"]>;
 }
 

@@ -3,6 +3,7 @@
 import { assert, assertEquals, assertNotEquals, assertRejects } from "@std/assert";
 import { secretOf } from "../../../core/membership/secret_switch.ts";
 import { KvError } from "../../../core/platform/errors.ts";
+import { Origin } from "../../../proto/gen/kv/v1/peers.ts";
 import { Fleet, type Host } from "../../sim/peers/fleet.ts";
 import { assertWhole, generationOf, start } from "./helpers.ts";
 
@@ -63,4 +64,33 @@ Deno.test("secret: no rotation begins while a member is missing", async () => {
   last.machine.kill("process");
   await fleet.pass(5000);
   await assertRejects(() => rotate(fleet), KvError, "does not answer");
+});
+
+Deno.test("secret: a later password ends the one that anybody could fetch, once, when all machines run", async () => {
+  const fleet = new Fleet(4);
+  const [first, , last] = await fleet.found();
+  const exposed = await settledSecret(fleet);
+  last.machine.kill("process");
+  await fleet.pass(10_000);
+  assertEquals(await fleet.ask(first, "CONFIG SET requirepass late"), ["OK"]);
+  await fleet.pass(3000);
+  assertEquals(secretsOf(first), [exposed]);
+  start(last);
+  await fleet.untilStatus(fleet.hosts, "rotated", () => !secretsOf(first).includes(exposed));
+  const next = await settledSecret(fleet);
+  await assertWhole(fleet);
+  await fleet.pass(5000);
+  assertEquals(await settledSecret(fleet), next);
+});
+
+Deno.test("secret: a cluster that was founded with its password keeps it", async () => {
+  const fleet = new Fleet(5);
+  fleet.directives = { requirepass: "first" };
+  const [first] = await fleet.found();
+  const founded = await settledSecret(fleet);
+  await fleet.pass(5000);
+  assertEquals(generationOf(first)!.origin, Origin.NEW_CLUSTER);
+  assertEquals(await fleet.ask(first, "AUTH first", "CONFIG SET requirepass second"), ["OK", "OK"]);
+  await fleet.pass(5000);
+  assertEquals(await settledSecret(fleet), founded);
 });

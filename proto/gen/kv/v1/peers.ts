@@ -104,7 +104,11 @@ export interface Greeting {
     | boolean
     | undefined;
   /** Its ZooKeeper has been started, and does not listen for votes yet. */
-  isZooKeeperStarting?: boolean | undefined;
+  isZooKeeperStarting?:
+    | boolean
+    | undefined;
+  /** The machine gives this greeting, with the generation's key, to a caller without a login. */
+  admitsAnybody?: boolean | undefined;
 }
 
 /** One life of the ZooKeeper ensemble, from its founding on. */
@@ -131,7 +135,11 @@ export interface Generation {
     | string
     | undefined;
   /** With ROTATION at the end of a transition to TLS: the ring's `end_id`. */
-  tlsEndId?: string | undefined;
+  tlsEndId?:
+    | string
+    | undefined;
+  /** A machine has had this generation while it admitted anybody, so a stranger may know the key. */
+  isExposed?: boolean | undefined;
 }
 
 export interface Participant {
@@ -298,6 +306,7 @@ function createBaseGreeting(): Greeting {
     tlsStage: undefined,
     isPatient: undefined,
     isZooKeeperStarting: undefined,
+    admitsAnybody: undefined,
   };
 }
 
@@ -386,6 +395,9 @@ export const Greeting = {
     }
     if (message.isZooKeeperStarting !== undefined) {
       writer.uint32(408).bool(message.isZooKeeperStarting);
+    }
+    if (message.admitsAnybody !== undefined) {
+      writer.uint32(1120).bool(message.admitsAnybody);
     }
     return writer;
   },
@@ -598,6 +610,13 @@ export const Greeting = {
 
           message.isZooKeeperStarting = reader.bool();
           continue;
+        case 140:
+          if (tag !== 1120) {
+            break;
+          }
+
+          message.admitsAnybody = reader.bool();
+          continue;
       }
       reader.skip(tag);
     }
@@ -621,6 +640,7 @@ function createBaseGeneration(): Generation {
     recoveredBy: "",
     ensembleId: undefined,
     tlsEndId: undefined,
+    isExposed: undefined,
   };
 }
 
@@ -664,6 +684,9 @@ export const Generation = {
     }
     if (message.tlsEndId !== undefined) {
       writer.uint32(978).string(message.tlsEndId);
+    }
+    if (message.isExposed !== undefined) {
+      writer.uint32(984).bool(message.isExposed);
     }
     return writer;
   },
@@ -767,6 +790,13 @@ export const Generation = {
           }
 
           message.tlsEndId = reader.string();
+          continue;
+        case 123:
+          if (tag !== 984) {
+            break;
+          }
+
+          message.isExposed = reader.bool();
           continue;
       }
       reader.skip(tag);
