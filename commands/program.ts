@@ -41,6 +41,7 @@ export const COMMANDS: ReadonlyMap<string, () => Promise<Command>> = new Map([
   ["list", async () => (await import("./listing.ts")).listCommand],
   ["count", async () => (await import("./listing.ts")).countCommand],
   ["watch", async () => (await import("./listing.ts")).watchCommand],
+  ["elect", async () => (await import("./elect.ts")).electCommand],
   ["dump", async () => (await import("./dump.ts")).dumpCommand],
   ["status", async () => (await import("./status.ts")).statusCommand],
   ["config", async () => (await import("./config.ts")).configCommand],

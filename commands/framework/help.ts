@@ -39,6 +39,7 @@ Use it
   ttl, expire                read and change when a key expires
   list, count, watch, dump   work on many keys
   call, lock                 run a Redis command on data, or a program under a lock
+  elect                      choose one leader among several programs
 
 Operate it
   status, health, explain    show the health of the cluster, of one server, or where a key is

@@ -224,11 +224,19 @@ export interface LockOptions extends CallOptions {
   readonly ttlMs?: number;
   /** The call fails after waiting this long for other holders. Default: no limit. */
   readonly waitMs?: number;
+  /** Makes the lock an election, in which the caller stands with this value. The caller must not change the bytes. */
+  readonly value?: Uint8Array;
   /**
    * Receives a promise that resolves when the call has removed its ticket from the lock's queue, which may be after the
    * call has ended. If the client is closed before that, the ticket stays until its TTL expires.
    */
   readonly onBackgroundWork?: (work: Promise<void>) => void;
+}
+
+/** The holder of an election's lock, as anybody sees it. */
+export interface Leader {
+  readonly token: number;
+  readonly value: Uint8Array;
 }
 
 /** A lock that is held until `release`, or the end of an `await using`. */

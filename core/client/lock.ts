@@ -10,6 +10,7 @@
 import { abortable, deferred, Scope } from "./abort.ts";
 import type { Key, Lock, LockOptions } from "./api.ts";
 import { pause } from "./owners.ts";
+import { contentOf } from "./lock/content.ts";
 import { giveBack, HeldLock, NO_VERSION } from "./lock/held.ts";
 import type { Claim, LockContext } from "./lock/store.ts";
 import { Ticket } from "./lock/ticket.ts";
@@ -31,8 +32,8 @@ export class Locks {
 
   /** Waits for the lock `name`, and resolves once this client holds it. */
   async acquire(name: string, options: LockOptions & { readonly timeoutMs: number }): Promise<Lock> {
-    const { ttlMs = DEFAULT_TTL_MS, waitMs = Infinity, timeoutMs, signal, onBackgroundWork } = options;
-    const claim = { name, holder: this.context.random.uuid(), ttlMs, timeoutMs };
+    const { ttlMs = DEFAULT_TTL_MS, waitMs = Infinity, timeoutMs, signal, onBackgroundWork, value } = options;
+    const claim = { name, holder: this.context.random.uuid(), value, ttlMs, timeoutMs };
     const local = this.#waiters.get(name) ?? new Set();
     const waiter = new Waiter(this.context, claim, waitMs, signal);
     this.#waiters.set(name, local.add(waiter));
@@ -167,11 +168,11 @@ class Waiter {
 
   async #take(): Promise<Lock | undefined> {
     const { claim, context } = this;
-    const { name, holder, ttlMs, timeoutMs } = claim;
+    const { name, ttlMs, timeoutMs } = claim;
     const options = { ifAbsent: true, ttlMs, timeoutMs, signal: this.#call.signal };
     const startMs = context.clock.monotonicMs();
     try {
-      const { outcome, version } = await context.store.put(name, holder, options);
+      const { outcome, version } = await context.store.put(name, contentOf(claim, 0), options);
       if (outcome === "condition-failed") return undefined;
       return new HeldLock(context, claim, version, startMs, this.finished);
     } catch (error) {

@@ -151,6 +151,18 @@ export interface Lock extends AsyncDisposable {
   release(): Promise<void>;
 }
 
+/** The lead of an election, which lasts until `resign`, or the end of an `await using`. */
+export interface Leadership extends Pick<Lock, "token" | "lost">, AsyncDisposable {
+  /** Hands the lead to the next candidate. Like the `release` of a lock, it never rejects. */
+  resign(): Promise<void>;
+}
+
+/** The leader of an election, with the value that it has given. */
+export interface Leader extends Pick<Entry, "bytes" | "text" | "json"> {
+  /** The fencing token of its {@link Leadership}. */
+  readonly token: number;
+}
+
 /** The argument of a transaction's function. It is valid until the function returns; after that every method throws. */
 export interface Transaction {
   /**
@@ -235,6 +247,13 @@ export interface Kv extends AsyncDisposable {
    * the code "unavailable".
    */
   lock(name: string, options?: Call & Pick<Put, "ttlMs"> & { readonly waitMs?: number }): Promise<Lock>;
+
+  /** Stands in an election with a value, and resolves once it leads. Order and options are those of {@link lock}. */
+  elect(name: string, value: Value, options?: Parameters<Kv["lock"]>[1]): Promise<Leadership>;
+  /** The present leader of an election, or undefined if nobody leads. */
+  leader(name: string, options?: Call): Promise<Leader | undefined>;
+  /** Reports the present leader and then each new one, and undefined whenever nobody leads. It ends like a watch. */
+  watchLeader(name: string, options?: Pick<Call, "signal">): AsyncIterable<Leader | undefined>;
 
   /**
    * Closes the client, and rejects all calls in flight. Held locks are no longer renewed, and expire. Without `close`,

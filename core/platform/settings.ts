@@ -40,6 +40,7 @@ const CLIENTS = [
   "list",
   "count",
   "watch",
+  "elect",
   "export",
   "compare",
   "import",

@@ -3,8 +3,8 @@
 import { onAbort } from "../abort.ts";
 import type { Lock, WriteResult } from "../api.ts";
 import { isPermanent } from "../operation.ts";
+import { contentOf, holderOf } from "./content.ts";
 import type { Claim, LockContext } from "./store.ts";
-import { readBinary } from "../../platform/bytes.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
 import type { Cancel } from "../../platform/ports.ts";
 
@@ -83,12 +83,12 @@ export class HeldLock implements Lock {
 
   async #renew(): Promise<void> {
     const { clock, store } = this.context;
-    const { name, holder, ttlMs } = this.claim;
+    const { name, ttlMs } = this.claim;
     const { signal } = this.#ended;
     const startMs = clock.monotonicMs();
     const options = { ifVersion: this.#version, ttlMs, timeoutMs: ttlMs, signal };
     try {
-      const result = await store.put(name, holder, options);
+      const result = await store.put(name, contentOf(this.claim, this.token), options);
       const isRenewed = result.outcome !== "condition-failed";
       // An earlier renewal may have taken effect without an acknowledgement.
       const version = isRenewed ? result.version : await ownVersion(this.context, this.claim, result);
@@ -147,5 +147,5 @@ async function ownVersion(
   if (version === 0) return undefined;
   // The reply to a retry leaves the value out.
   const current = present ?? await store.get(name, { timeoutMs });
-  return current !== undefined && readBinary(current.value) === holder ? current.version : undefined;
+  return current !== undefined && holderOf(current.value) === holder ? current.version : undefined;
 }

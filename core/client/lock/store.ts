@@ -18,8 +18,10 @@ export interface LockContext extends Pick<World, "clock" | "random" | "log"> {
 export interface Claim {
   /** The lock's key. */
   readonly name: string;
-  /** A UUID. The lock's key has it as its value while this claim holds the lock. */
+  /** A UUID. The lock's key names it while this claim holds the lock: see `content.ts`. */
   readonly holder: string;
+  /** The candidate's value in an election, or undefined for a plain lock. */
+  readonly value: Uint8Array | undefined;
   readonly ttlMs: number;
   /** The timeout of each single operation. */
   readonly timeoutMs: number;

@@ -1,6 +1,6 @@
 /** The entries and changes that the package hands out. They share no memory with the client or with each other. */
 
-import type { Change as InternalChange, Versioned } from "../api.ts";
+import type { Change as InternalChange, Leader as InternalLeader, Versioned } from "../api.ts";
 import type { Change, Entry as PublicEntry } from "../package.d.ts";
 import { bytesOfName, type Namespace } from "./keys.ts";
 
@@ -44,6 +44,14 @@ export class Entry implements PublicEntry {
     const value = text.includes("\ufffd") ? { bytes } : { text };
     return { key, ...value, version, ...ttlMs === undefined ? {} : { ttlMs } };
   }
+}
+
+/** The leader of an election, as the package returns it. */
+export type Leader = Pick<Entry, "bytes" | "text" | "json"> & { readonly token: number };
+
+export function publicLeader({ token, value }: InternalLeader): Leader {
+  const entry = new Entry("", { value, version: token });
+  return { token, bytes: entry.bytes, text: () => entry.text(), json: () => entry.json() };
 }
 
 /** The change as the caller of `watch` sees it. */

@@ -1,9 +1,11 @@
 /** The package's `Kv`: checks the arguments, calls the internal client, and keeps it open only while it is in use. */
 
 import { abortedError, closedError, deferred, onAbort, Scope } from "../abort.ts";
-import type { Client, WriteResult } from "../api.ts";
+import type { Client, LockOptions, WriteResult } from "../api.ts";
+import { bytesOf } from "../arguments.ts";
+import { leaderOf, leadersOf } from "../election.ts";
 import type { Change, Kv, Lock, Transaction, Written } from "../package.d.ts";
-import { changeOf, Entry } from "./entry.ts";
+import { changeOf, Entry, type Leader, publicLeader } from "./entry.ts";
 import { describe, invalid, KvError, publicError, tagOf } from "./errors.ts";
 import { checkedKey, checkedText, checkNoTicket, Namespace } from "./keys.ts";
 import { checkedOptions, type Method, type Options } from "./options.ts";
@@ -23,6 +25,12 @@ const CLOSE_GRACE_MS = 1000;
 interface Use {
   readonly client: Client;
   readonly end: () => void;
+}
+
+/** A watch whose arguments are checked. `signal` is the caller's. */
+interface Followed<T> {
+  readonly open: (client: Client, stop: AbortSignal) => AsyncIterable<T>;
+  readonly signal: AbortSignal | undefined;
 }
 
 /**
@@ -167,36 +175,38 @@ export class ConnectedKv implements Kv {
   }
 
   watch(what: unknown, given?: unknown): AsyncGenerator<Change, void> {
-    const checked = deferErrors(() => {
+    return this.#follow<Change>(() => {
       const isPrefix = tagOf(what) === "Object" && "prefix" in (what as object);
       const target = isPrefix
         ? { prefix: this.#full((what as { prefix: unknown }).prefix, "the prefix") }
         : this.#namespace.key(what).full;
-      return { target, signal: this.#options("watch", given).signal };
+      const { signal } = this.#options("watch", given);
+      const open = (client: Client, signal: AbortSignal) =>
+        mapped(client.watch(target, { signal }), (change) => changeOf(change, this.#namespace));
+      return { open, signal };
     });
+  }
+
+  /** Checks the arguments of a watch now, by `check`, and returns its events. The watch starts at the first `next`. */
+  #follow<T>(check: () => Followed<T>): AsyncGenerator<T, void> {
     const stop = new AbortController();
-    const changes = this.#watch(checked, stop);
+    const events = this.#events(deferErrors(check), stop);
     // A generator's own `return` would wait behind a pending `next`, which may never resolve.
-    const finish = changes.return.bind(changes);
-    changes.return = (value) => {
+    const finish = events.return.bind(events);
+    events.return = (value) => {
       stop.abort();
       return finish(value);
     };
-    return changes;
+    return events;
   }
 
-  async *#watch(
-    checked: () => { target: Parameters<Client["watch"]>[0]; signal: AbortSignal | undefined },
-    stop: AbortController,
-  ): AsyncGenerator<Change, void> {
-    const { target, signal } = checked();
+  async *#events<T>(checked: () => Followed<T>, stop: AbortController): AsyncGenerator<T, void> {
+    const { open, signal } = checked();
     const { client, end } = this.#use();
     onAbort(stop.signal, end);
     const unsubscribe = onAbort(signal, () => stop.abort());
     try {
-      for await (const change of client.watch(target, { signal: stop.signal })) {
-        yield changeOf(change, this.#namespace);
-      }
+      for await (const event of open(client, stop.signal)) yield event;
     } catch (error) {
       throw publicError(error);
     } finally {
@@ -205,9 +215,39 @@ export class ConnectedKv implements Kv {
     }
   }
 
+  async elect(name: unknown, value: unknown, given?: unknown): ReturnType<Kv["elect"]> {
+    const full = this.#electionKey(name);
+    const options = { ...this.#options("elect", given), value: bytesOf(encodeValue(value)) };
+    const { token, lost, release } = await this.#lock(full, options);
+    return { token, lost, resign: release, [Symbol.asyncDispose]: release };
+  }
+
+  async leader(name: unknown, given?: unknown): Promise<Leader | undefined> {
+    const full = this.#electionKey(name);
+    const options = this.#options("leader", given);
+    const leader = await this.#call(options, (client) => leaderOf(client, full, options));
+    return leader && publicLeader(leader);
+  }
+
+  watchLeader(name: unknown, given?: unknown): AsyncGenerator<Leader | undefined, void> {
+    return this.#follow(() => {
+      const full = this.#electionKey(name);
+      const open = (client: Client, signal: AbortSignal) =>
+        mapped(leadersOf(client, full, { signal }), (leader) => leader && publicLeader(leader));
+      return { open, signal: this.#options("watchLeader", given).signal };
+    });
+  }
+
+  #electionKey(name: unknown): string {
+    return this.#namespace.prefix + checkedText(name, "the name of an election");
+  }
+
   async lock(name: unknown, given?: unknown): Promise<Lock> {
     const full = this.#namespace.prefix + checkedText(name, "the name of a lock");
-    const options = this.#options("lock", given);
+    return await this.#lock(full, this.#options("lock", given));
+  }
+
+  async #lock(full: string, options: LockOptions): Promise<Lock> {
     const { client, end } = this.#use(options.signal);
     const scope = new Scope(this.#closing.signal, options.signal);
     try {
@@ -322,6 +362,10 @@ export class ConnectedKv implements Kv {
     this.#client?.close();
     this.#client = undefined;
   }
+}
+
+async function* mapped<T, U>(items: AsyncIterable<T>, convert: (item: T) => U): AsyncGenerator<U, void> {
+  for await (const item of items) yield convert(item);
 }
 
 /** Translates `ifVersion: 0` into `ifAbsent`, which means the same in the package. */

@@ -84,12 +84,25 @@ const ACCEPTED = {
   deleteAll: CALL,
   watch: ["signal"],
   lock: ["ttlMs", "waitMs", ...CALL],
+  elect: ["ttlMs", "waitMs", ...CALL],
+  leader: CALL,
+  watchLeader: ["signal"],
 } as const satisfies Record<string, readonly (keyof Options)[]>;
 
 export type Method = keyof typeof ACCEPTED;
 
 /** The methods that only read. They do not refuse the options of a put, since a program may pass one object to both. */
-const READS: readonly Method[] = ["get", "tx.get", "getMany", "ttl", "list", "count", "watch"];
+const READS: readonly Method[] = [
+  "get",
+  "tx.get",
+  "getMany",
+  "ttl",
+  "list",
+  "count",
+  "watch",
+  "leader",
+  "watchLeader",
+];
 
 // The patterns match a name in lower case, with one space between its words.
 const LIKE_TTL =
