@@ -265,6 +265,14 @@ export type Change =
     readonly expired: boolean;
   };
 
+/**
+ * A further event of a resumable watch. `reset`: the whole state follows, up to `ready`, and any other key is gone.
+ * `cursor`: a watch that resumes from it gets all changes after the events so far.
+ */
+export type WatchMark =
+  | { readonly type: "reset"; readonly reason: "no-cursor" | "too-old" | "other-cluster" }
+  | { readonly type: "cursor"; readonly cursor: string };
+
 /** The options of `Client.list`. `timeoutMs` applies to each page. */
 export interface ListOptions extends CallOptions {
   /** Start after this key. */
@@ -586,6 +594,12 @@ export interface Client {
    * reports a gap. See `watch.ts` for when it throws.
    */
   watch(what: Key | { readonly prefix: Key }, options?: CallOptions): AsyncIterableIterator<Change>;
+  /** A watch that reports cursors, and begins after one. With the cursor "" it begins with the current entries. */
+  resumeWatch(
+    what: Key | { readonly prefix: Key },
+    cursor: string,
+    options?: CallOptions,
+  ): AsyncIterableIterator<Change | WatchMark>;
 
   /**
    * Copies all rows of the cluster, as of one moment, into the sink. A multi-slot cluster briefly holds its writes for

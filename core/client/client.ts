@@ -22,6 +22,7 @@ import type {
   TtlOptions,
   Value,
   Versioned,
+  WatchMark,
   WriteOptions,
   WriteResult,
 } from "./api.ts";
@@ -42,7 +43,7 @@ import { cursor, indexes, search } from "./search.ts";
 import { Servers } from "./servers.ts";
 import { takeSnapshot } from "./snapshot.ts";
 import { TransactionRunner, type TransactionStore } from "./transaction.ts";
-import { Watch } from "./watch.ts";
+import { Watch, type WatchTarget } from "./watch.ts";
 import { readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
@@ -110,7 +111,7 @@ class KvClient implements Client {
         options,
         (context) => describe(context, checkedDatabase(db), boundOf(key, "the key"), options),
       ),
-    watch: (db, what, options) => this.#watch(what, options, { db: checkedDatabase(db) }),
+    watch: (db, what, options) => this.#plainWatch(what, options, { db: checkedDatabase(db) }),
   };
 
   constructor(private readonly options: ClientOptions) {
@@ -238,13 +239,30 @@ class KvClient implements Client {
   }
 
   watch(what: Key | { readonly prefix: Key }, options?: CallOptions): AsyncIterableIterator<Change> {
-    return this.#watch(what, options, {});
+    return this.#plainWatch(what, options, {});
+  }
+
+  resumeWatch(
+    what: Key | { readonly prefix: Key },
+    cursor: string,
+    options?: CallOptions,
+  ): AsyncIterableIterator<Change | WatchMark> {
+    return this.#watch(what, options, { cursor });
+  }
+
+  /** Opens a watch without a cursor, which reports no `WatchMark`. */
+  #plainWatch(
+    what: Key | { readonly prefix: Key },
+    options: CallOptions | undefined,
+    where: Pick<WatchTarget, "db">,
+  ): AsyncIterableIterator<Change> {
+    return this.#watch(what, options, where) as AsyncIterableIterator<Change>;
   }
 
   #watch(
     what: Key | { readonly prefix: Key },
     options: CallOptions | undefined,
-    where: { readonly db?: number },
+    where: Pick<WatchTarget, "db" | "cursor">,
   ): Watch {
     const context = { ...this.#context(options), stalled: (error: KvError) => this.#warnOfStall(error) };
     if (typeof what === "object" && "prefix" in what) {

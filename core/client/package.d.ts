@@ -135,6 +135,14 @@ export type Change =
     readonly expired: boolean;
   };
 
+/**
+ * A further event of `resumeWatch`. "cursor": store it with the effects of the events so far. "reset": drop the stored
+ * cursor and all keys; the whole state follows, up to "ready".
+ */
+export type WatchMark =
+  | { readonly type: "reset"; readonly reason: "no-cursor" | "too-old" | "other-cluster" }
+  | { readonly type: "cursor"; readonly cursor: string };
+
 /** A lock that is held until `release`, or the end of an `await using`. */
 export interface Lock extends AsyncDisposable {
   /**
@@ -240,6 +248,15 @@ export interface Kv extends AsyncDisposable {
    * restarts, and throws if it cannot go on. `signal` ends it without an error.
    */
   watch(what: Key | { readonly prefix: Key }, options?: Pick<Call, "signal">): AsyncIterable<Change>;
+  /**
+   * A watch that a restarted program continues: it reports cursors, and begins with the changes after `cursor`, deletes
+   * included. Without a cursor, or if the cluster cannot continue from it, it reports "reset" and the whole state.
+   */
+  resumeWatch(
+    what: Key | { readonly prefix: Key },
+    cursor?: string,
+    options?: Pick<Call, "signal">,
+  ): AsyncIterable<Change | WatchMark>;
 
   /**
    * Waits for the lock, and renews it until the release. Waiters get it in the order of arrival. If the holder stops renewing,

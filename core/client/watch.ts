@@ -3,12 +3,17 @@
  *
  * The watch resumes by itself after a failover or a restart, however long that takes. It throws when a retry cannot help:
  * after a permanent error, when the server has no room for it, or when another cluster has replaced its own.
+ *
+ * A watch that begins at a cursor does not know which keys its caller has. So it reports every delete, and when an owner
+ * lists a slot anew, it cannot derive the deletes from that: it reports `reset`, and lists all slots.
  */
 
 import { onAbort } from "./abort.ts";
-import type { Change } from "./api.ts";
+import type { Change, WatchMark } from "./api.ts";
+import { checkLevel } from "./level.ts";
 import type { CallContext } from "./owners.ts";
 import { isPermanent } from "./operation.ts";
+import { cursorFromText, cursorToText, type Position } from "./watch_cursor.ts";
 import type { Range } from "../ring/keys.ts";
 import { bytesFromBinary, copyOf, readBinary } from "../platform/bytes.ts";
 import { type ErrorCode, KvError, messageOf, UnreachableError } from "../platform/errors.ts";
@@ -41,6 +46,8 @@ const LASTING_MS = 5000;
 const STREAK_GAP_MS = 4000;
 /** A finished watch waits this long for the server to end the stream, and then cancels it. */
 const END_TIMEOUT_MS = 1000;
+/** While only other keys change, a resumable watch reports a cursor at most this often. Storing it may be such a change. */
+const IDLE_CURSOR_MS = 5000;
 
 export interface WatchContext extends CallContext {
   /** Called repeatedly while an outage lasts. */
@@ -55,6 +62,8 @@ export interface WatchTarget {
   readonly hides: (key: Uint8Array) => boolean;
   /** The Redis database. With it, collections are reported too. */
   readonly db?: number;
+  /** Makes the watch resumable. It begins after this cursor, or with the current entries if that is "". */
+  readonly cursor?: string;
 }
 
 interface WatchedSlot {
@@ -65,6 +74,8 @@ interface WatchedSlot {
   readonly versions: Map<string, number>;
   /** An upper bound, in byte order, on the keys in `versions`. */
   highest: string;
+  /** In a resumable watch, whether the slot's last reply had all committed changes. */
+  isUpToDate: boolean;
 }
 
 /** The stream on which one node sends a watch the changes of the slots that it owns. */
@@ -97,14 +108,14 @@ class Streak {
 const EMPTY = new Uint8Array(0);
 const NO_OWNER = new KvError("unavailable", "a slot has no owner: see kv status");
 
-type Next = IteratorResult<Change, undefined>;
+type Next = IteratorResult<Change | WatchMark, undefined>;
 
 /** The iterator that `Client.watch` returns: it yields the current entries of a key range, and then every change. */
-export class Watch implements AsyncIterableIterator<Change, undefined> {
+export class Watch implements AsyncIterableIterator<Change | WatchMark, undefined> {
   #slots: ReadonlyMap<number, WatchedSlot> = new Map();
   readonly #feeds = new Map<Address, NodeWatch>();
   /** The changes that have arrived. The caller has yet to get those from the index `#delivered` on. */
-  #changes: Change[] = [];
+  #changes: (Change | WatchMark)[] = [];
   #delivered = 0;
   /** Pending calls of {@link next}. There are none while changes are undelivered. */
   #waiting: { readonly resolve: (next: Next) => void; readonly reject: (error: KvError) => void }[] = [];
@@ -114,6 +125,13 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
    */
   #failure: KvError | undefined;
   #isReady = false;
+  /** Whether the watch began at a cursor, and has not listed the keys since. `versions` then lacks the older keys. */
+  #isResumed = false;
+  /** The cluster to which the slots' places belong. */
+  #clusterId = "";
+  /** The earliest time for the next cursor, or Infinity if the places have not moved since the last one. */
+  #cursorDueMs = Infinity;
+  #lastCursorMs = -Infinity;
   /**
    * The ring by which the watch last subscribed its slots at their owners. `#needsFeed` tells whether a slot has lost
    * its stream since.
@@ -144,6 +162,7 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
   next(): Promise<Next> {
     if (this.#state === "idle") this.#start();
     if (this.signal?.aborted) return this.return();
+    this.#reportCursor();
     const value = this.#changes[this.#delivered];
     if (value !== undefined) {
       this.#delivered++;
@@ -176,15 +195,50 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
     this.#cleanups.push(onAbort(signal, closed), onAbort(this.signal, () => void this.return()));
     source.wait(timeoutMs).then((ring) => {
       if (this.#state === "ended") return;
-      this.#slots = new Map(
-        Array.from(this.target.slotsOf(ring), (slot) => {
-          const place = { slot, lsn: 0, below: EMPTY, asking: 0 };
-          return [slot, { place, feed: undefined, versions: new Map(), highest: "" }];
-        }),
-      );
+      this.#slots = new Map(Array.from(this.target.slotsOf(ring), (slot) => [slot, unlisted(slot, 0)]));
+      if (this.target.cursor !== undefined) this.#resume(ring, this.target.cursor);
       this.#cleanups.push(clock.every(CHECK_PERIOD_MS, () => this.#check()));
       this.#check();
-    }, (error) => this.#fail(error));
+    }).catch((error) => this.#fail(error));
+  }
+
+  /** Puts the slots at the positions of the cursor, or reports why it cannot. */
+  #resume(ring: Ring, text: string): void {
+    checkLevel(ring, "a resumable watch");
+    this.#clusterId = ring.clusterId;
+    if (text === "") return this.#reset("no-cursor");
+    const { clusterId, positions } = cursorFromText(text, this.target);
+    const hasSameSlots = positions.map(([slot]) => slot).join() === [...this.#slots.keys()].join();
+    if (clusterId !== ring.clusterId || !hasSameSlots) return this.#reset("other-cluster");
+    for (const [slot, lsn, term] of positions) {
+      this.#slots.get(slot)!.place = { slot, lsn, term: term ?? undefined, below: EMPTY, asking: 0 };
+    }
+    this.#isResumed = true;
+  }
+
+  /** Starts over with the current entries of all slots, at the next check. Replies that are under way are ignored. */
+  #reset(reason: Extract<WatchMark, { type: "reset" }>["reason"]): void {
+    this.#slots = new Map(
+      Array.from(this.#slots, ([slot, { place }]) => [slot, unlisted(slot, place.asking + 1)]),
+    );
+    this.#isResumed = this.#isReady = false;
+    this.#needsFeed = true;
+    this.#changes.push({ type: "reset", reason });
+  }
+
+  /** Reports a cursor if one is due. The places cover all changes that have arrived, so the caller must have them all. */
+  #reportCursor(): void {
+    if (this.#cursorDueMs === Infinity || this.#delivered < this.#changes.length) return;
+    const nowMs = this.context.clock.monotonicMs();
+    if (nowMs < this.#cursorDueMs || this.#state !== "running" || !this.#isReady || !this.#isListed) return;
+    const positions = Array.from(
+      this.#slots.values(),
+      ({ place: { slot, lsn, term } }): Position => [slot, lsn, term ?? null],
+    );
+    const cursor = cursorToText({ clusterId: this.#clusterId, positions }, this.target);
+    this.#changes.push({ type: "cursor", cursor });
+    this.#cursorDueMs = Infinity;
+    this.#lastCursorMs = nowMs;
   }
 
   #fail(error: KvError): void {
@@ -231,13 +285,15 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
   }
 
   #send({ stream, acknowledged }: NodeWatch, places: WatchPlace[]): void {
-    const { range, db } = this.target;
+    const { range, db, cursor } = this.target;
     const typed = db === undefined ? {} : { db, types: true };
-    stream.send({ ...range, ...typed, anyOrder: false, places, taken: acknowledged });
+    const resumable = cursor === undefined ? {} : { resumable: true };
+    stream.send({ ...range, ...typed, ...resumable, anyOrder: false, places, taken: acknowledged });
   }
 
   /** Resolves pending calls of {@link next}. */
   #deliver(): void {
+    this.#reportCursor();
     while (this.#waiting.length > 0 && this.#delivered < this.#changes.length) {
       this.#waiting.shift()!.resolve({ value: this.#changes[this.#delivered++]!, done: false });
     }
@@ -321,6 +377,7 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
 
   #receive(feed: NodeWatch, { number, news }: WatchReply): void {
     feed.received = number;
+    const eventsBefore = this.#changes.length;
     for (const ofSlot of news) {
       const { place } = ofSlot;
       if (place === undefined || this.#state === "ended") continue;
@@ -330,15 +387,21 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
     }
     if (this.#state === "ended") return;
     this.#isReady ||= this.#reportReady();
+    if (this.target.cursor !== undefined) {
+      const dueMs = this.#changes.length > eventsBefore ? -Infinity : this.#lastCursorMs + IDLE_CURSOR_MS;
+      this.#cursorDueMs = Math.min(this.#cursorDueMs, dueMs);
+    }
     this.#deliver();
   }
 
-  #take(watched: WatchedSlot, place: WatchPlace, { refused, changes, stretch }: SlotNews): void {
+  #take(watched: WatchedSlot, place: WatchPlace, { refused, changes, stretch, isUpToDate }: SlotNews): void {
     if (refused !== undefined) {
       watched.feed = undefined;
       void this.context.source.ask();
       return this.#interrupted(errorFromDetail(refused));
     }
+    if (this.#isResumed && stretch !== undefined) return this.#reset("too-old");
+    watched.isUpToDate = isUpToDate === true;
     const before = watched.place;
     watched.place = { ...place, below: copyOf(place.below) };
     // The owner starts over if its log does not reach back to the watch's position.
@@ -404,15 +467,29 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
     version: number,
     expired: boolean,
   ): void {
-    if (versions.delete(name)) this.#changes.push({ type: "delete", key, version, expired });
+    const mayBeKnown = versions.delete(name) || (this.#isResumed && !this.target.hides(key));
+    if (mayBeKnown) this.#changes.push({ type: "delete", key, version, expired });
   }
 
   /** Reports `ready` if all current entries have been reported, and returns whether it did. */
   #reportReady(): boolean {
-    for (const { place: { lsn, below } } of this.#slots.values()) {
-      if (lsn === 0 || below.length > 0) return false;
-    }
+    if (!this.#isListed) return false;
+    if (this.#isResumed && ![...this.#slots.values()].every(({ isUpToDate }) => isUpToDate)) return false;
     this.#changes.push({ type: "ready" });
     return true;
   }
+
+  /** Whether no slot's listing is outstanding. */
+  get #isListed(): boolean {
+    for (const { place: { lsn, below } } of this.#slots.values()) {
+      if (lsn === 0 || below.length > 0) return false;
+    }
+    return true;
+  }
+}
+
+/** Returns the state of a slot whose listing has yet to begin. */
+function unlisted(slot: number, asking: number): WatchedSlot {
+  const place = { slot, lsn: 0, below: EMPTY, asking };
+  return { place, feed: undefined, versions: new Map(), highest: "", isUpToDate: false };
 }

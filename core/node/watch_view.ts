@@ -44,6 +44,8 @@ export class WatchView {
   readonly #types: boolean;
   /** Whether the client gets collections as they are stored, with their pages. A backup does. */
   readonly pages: boolean;
+  /** Whether the client stores its positions, to resume from them in another process. */
+  readonly isResumable: boolean;
   /** Whether the client watches all Redis databases from 16 up, in addition to the namespaces that `spaces` lists. */
   readonly hasHighDatabases: boolean;
   /**
@@ -69,6 +71,7 @@ export class WatchView {
       throw new KvError("invalid", "a watch of pages must cover all keys of all databases");
     }
     this.pages = pages === true;
+    this.isResumable = request.resumable === true && !this.pages;
     this.hasHighDatabases = rows === true;
     checkDatabase(db);
     this.spaces = !rows ? [db] : pages ? [...KEY_SPACES, Space.Pages] : KEY_SPACES;

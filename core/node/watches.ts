@@ -116,7 +116,8 @@ interface SlotWatch {
   lsn: number;
   /**
    * For a backup's watch, the ID of the log term that contains the last record sent, if there is one. It lets the
-   * slot's next owner check that its log has the same history.
+   * slot's next owner check that its log has the same history. A resumable watch has its client's term here, until
+   * the owner has checked it.
    */
   term: string | undefined;
   /**
@@ -130,7 +131,7 @@ interface SlotWatch {
    */
   wantedCut: number | undefined;
   cut: StreamCut | undefined;
-  /** The last LSN that was reported to the client as its position. */
+  /** The last LSN that was reported to the client as its position, or -1 if it awaits a reply in any case. */
   reportedLsn: number;
   /**
    * The key at which the initial listing continues, or undefined once that is complete. It is never below the start of
@@ -216,11 +217,11 @@ class WatchStream implements Incoming<WatchRequest> {
       slot,
       asking,
       lsn,
-      term: view.pages ? term : undefined,
+      term: view.pages || view.isResumable ? term : undefined,
       namesThrough: view.pages && term !== undefined ? namesThrough : 0,
       wantedCut: undefined,
       cut: undefined,
-      reportedLsn: lsn,
+      reportedLsn: view.isResumable ? -1 : lsn,
       below,
       cursor,
       unlisted: undefined,
@@ -371,9 +372,10 @@ class WatchStream implements Incoming<WatchRequest> {
         below: bytesFromBinary(watch.below ?? ""),
         asking,
         cursor: watch.cursor,
-        term: watch.term,
+        term: view.isResumable ? termAt(owner, watch.lsn) : watch.term,
       };
-      return { place, changes, stretch, refused: undefined, resumption, cut };
+      const news = { place, changes, stretch, refused: undefined, resumption, cut };
+      return view.isResumable ? { ...news, isUpToDate } : news;
     } catch (error) {
       this.#remove(watch);
       const place = { slot, lsn: 0, below: EMPTY, asking };
@@ -397,6 +399,7 @@ class WatchStream implements Incoming<WatchRequest> {
     if (term === undefined) return undefined;
     const isContained = lsn <= owner.committedLsn && termAt(owner, lsn) === term;
     if (!isContained) watch.lsn = 0;
+    if (this.#view.isResumable) watch.term = undefined;
     // A salvage may have brought older versions of rows back.
     if (!isContained || watch.namesThrough < owner.lineage * SKIPPED_LSNS) watch.namesThrough = 0;
     return { isContained, isSameEpoch: isContained && lsn >= owner.startLsn };
@@ -421,8 +424,8 @@ class WatchStream implements Incoming<WatchRequest> {
       until: view.until,
     };
     const isWanted = () => this.#slots.get(watch.slot) === watch;
-    // A watch that resumes has waited before. A backup's cut waits for the write-backs, and takes no key from a hot queue.
-    const needsWriteBacks = watch.lsn === 0 && !view.pages;
+    // A watch that resumes has waited before, unless its process is new. A backup's cut waits for the write-backs, and takes no key from a hot queue.
+    const needsWriteBacks = (watch.lsn === 0 || view.isResumable) && !view.pages;
     const writtenBack = needsWriteBacks ? this.watches.settle(watch.slot, range, isWanted) : undefined;
     if (writtenBack === undefined && !owner.mustConfirm) {
       watch.settled = "yes";

@@ -43,7 +43,7 @@ export function hasStrictFilters({ level }: { readonly level: number }): boolean
   return level >= 10;
 }
 
-/** Whether the native client may list in reverse, and set or keep a TTL. A server of 0.9 would list forwards. */
+/** Whether the native client may list in reverse, set or keep a TTL, and resume a watch. A server of 0.9 would list forwards. */
 export function hasCoordination({ level }: { readonly level: number }): boolean {
   return level >= 10;
 }

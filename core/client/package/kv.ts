@@ -1,7 +1,7 @@
 /** The package's `Kv`: checks the arguments, calls the internal client, and keeps it open only while it is in use. */
 
 import { abortedError, closedError, deferred, onAbort, Scope } from "../abort.ts";
-import type { Client, LockOptions, WriteResult } from "../api.ts";
+import type { Client, LockOptions, WatchMark, WriteResult } from "../api.ts";
 import { bytesOf } from "../arguments.ts";
 import { leaderOf, leadersOf } from "../election.ts";
 import type { Change, Kv, Lock, Transaction, Written } from "../package.d.ts";
@@ -176,15 +176,33 @@ export class ConnectedKv implements Kv {
 
   watch(what: unknown, given?: unknown): AsyncGenerator<Change, void> {
     return this.#follow<Change>(() => {
-      const isPrefix = tagOf(what) === "Object" && "prefix" in (what as object);
-      const target = isPrefix
-        ? { prefix: this.#full((what as { prefix: unknown }).prefix, "the prefix") }
-        : this.#namespace.key(what).full;
+      const target = this.#watched(what);
       const { signal } = this.#options("watch", given);
       const open = (client: Client, signal: AbortSignal) =>
         mapped(client.watch(target, { signal }), (change) => changeOf(change, this.#namespace));
       return { open, signal };
     });
+  }
+
+  resumeWatch(what: unknown, cursor: unknown, given?: unknown): AsyncGenerator<Change | WatchMark, void> {
+    return this.#follow<Change | WatchMark>(() => {
+      const target = this.#watched(what);
+      const text = checkedText(cursor ?? "", "the cursor");
+      const open = (client: Client, signal: AbortSignal) =>
+        mapped(
+          client.resumeWatch(target, text, { signal }),
+          (event) =>
+            event.type === "reset" || event.type === "cursor" ? event : changeOf(event, this.#namespace),
+        );
+      return { open, signal: this.#options("resumeWatch", given).signal };
+    });
+  }
+
+  #watched(what: unknown): Parameters<Client["watch"]>[0] {
+    const isPrefix = tagOf(what) === "Object" && "prefix" in (what as object);
+    return isPrefix
+      ? { prefix: this.#full((what as { prefix: unknown }).prefix, "the prefix") }
+      : this.#namespace.key(what).full;
   }
 
   /** Checks the arguments of a watch now, by `check`, and returns its events. The watch starts at the first `next`. */
@@ -215,7 +233,7 @@ export class ConnectedKv implements Kv {
     }
   }
 
-  async elect(name: unknown, value: unknown, given?: unknown): ReturnType<Kv["elect"]> {
+  async elect(name: unknown, value: unknown, given?: unknown): Promise<Awaited<ReturnType<Kv["elect"]>>> {
     const full = this.#electionKey(name);
     const options = { ...this.#options("elect", given), value: bytesOf(encodeValue(value)) };
     const { token, lost, release } = await this.#lock(full, options);

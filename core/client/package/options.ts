@@ -83,6 +83,7 @@ const ACCEPTED = {
   count: CALL,
   deleteAll: CALL,
   watch: ["signal"],
+  resumeWatch: ["signal"],
   lock: ["ttlMs", "waitMs", ...CALL],
   elect: ["ttlMs", "waitMs", ...CALL],
   leader: CALL,
@@ -100,6 +101,7 @@ const READS: readonly Method[] = [
   "list",
   "count",
   "watch",
+  "resumeWatch",
   "leader",
   "watchLeader",
 ];

@@ -39,6 +39,7 @@ Deno.test("what a server of 0.9 lacks is refused at its ring level", async () =>
   const calls = [
     () => kv.expire("a", 1000),
     () => kv.persist("a"),
+    () => kv.resumeWatch("a", "").next(),
     () => kv.put("a", 1, { keepTtl: true }),
     () => kv.list("", { reverse: true }).next(),
   ];

@@ -235,6 +235,10 @@ export class FakeClient implements Client {
     return watch;
   }
 
+  resumeWatch(): never {
+    throw new Error("the fake has no log");
+  }
+
   lock(name: string, options: LockOptions = {}): Promise<Lock> {
     const locks = new Locks({
       ...this.ports,

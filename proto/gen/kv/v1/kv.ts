@@ -412,7 +412,11 @@ export interface WatchRequest {
    * Always set with `rows`: the client reads the rows of the databases from 16 up, whose `space` is 16 more than the
    * database, and with `pages` the types of Redis' modules.
    */
-  wideTags?: boolean | undefined;
+  wideTags?:
+    | boolean
+    | undefined;
+  /** The client stores its places. They have a `term`, and each gets a reply at once. From ring level 10. */
+  resumable?: boolean | undefined;
 }
 
 /** A watch's position in one slot. To resume, send it to the slot's current owner. */
@@ -428,7 +432,7 @@ export interface WatchPlace {
   cursor?:
     | number
     | undefined;
-  /** With `pages`: the ID of the term that has `lsn`. An owner whose log lacks that position lists the slot anew. */
+  /** With `pages` or `resumable`: the ID of the term that has `lsn`. An owner whose log lacks that position lists the slot anew. */
   term?:
     | string
     | undefined;
@@ -459,7 +463,11 @@ export interface SlotNews {
     | Resumption
     | undefined;
   /** The slot is at a cut after these events. */
-  cut?: CutNote | undefined;
+  cut?:
+    | CutNote
+    | undefined;
+  /** With `resumable`: no committed change follows these yet. */
+  isUpToDate?: boolean | undefined;
 }
 
 export interface Resumption {
@@ -2809,6 +2817,7 @@ function createBaseWatchRequest(): WatchRequest {
     cut: undefined,
     storedDeadlines: undefined,
     wideTags: undefined,
+    resumable: undefined,
   };
 }
 
@@ -2852,6 +2861,9 @@ export const WatchRequest = {
     }
     if (message.wideTags !== undefined) {
       writer.uint32(104).bool(message.wideTags);
+    }
+    if (message.resumable !== undefined) {
+      writer.uint32(112).bool(message.resumable);
     }
     return writer;
   },
@@ -2954,6 +2966,13 @@ export const WatchRequest = {
           }
 
           message.wideTags = reader.bool();
+          continue;
+        case 14:
+          if (tag !== 112) {
+            break;
+          }
+
+          message.resumable = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -3118,6 +3137,7 @@ function createBaseSlotNews(): SlotNews {
     refused: undefined,
     resumption: undefined,
     cut: undefined,
+    isUpToDate: undefined,
   };
 }
 
@@ -3140,6 +3160,9 @@ export const SlotNews = {
     }
     if (message.cut !== undefined) {
       CutNote.encode(message.cut, writer.uint32(50).fork()).ldelim();
+    }
+    if (message.isUpToDate !== undefined) {
+      writer.uint32(56).bool(message.isUpToDate);
     }
     return writer;
   },
@@ -3193,6 +3216,13 @@ export const SlotNews = {
           }
 
           message.cut = CutNote.decode(reader, reader.uint32(), message.cut);
+          continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+
+          message.isUpToDate = reader.bool();
           continue;
       }
       reader.skip(tag);
