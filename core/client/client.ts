@@ -155,7 +155,8 @@ class KvClient implements Client {
     options: WriteOptions & TtlOptions,
   ): Promise<WriteResult> {
     const { clock } = this.options;
-    const [keyBytes, bytes] = [bytesOf(key), bytesOf(value)];
+    const keyBytes = bytesOf(key);
+    const bytes = bytesOf(value);
     const deadlineMs = clock.monotonicMs() + this.#timeoutOf(options);
     checkLevel(this.#source.current ?? await this.ring(options), what);
     const timeoutMs = Math.max(1, deadlineMs - clock.monotonicMs());

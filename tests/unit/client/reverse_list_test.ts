@@ -31,7 +31,8 @@ Deno.test("what a server of 0.9 lacks is refused at its ring level", async () =>
   const world = await PackageWorld.start();
   const { kv, transport } = world.application();
   const lowered = <T>(reply: T): T => "clusterId" in Object(reply) ? { ...reply, level: 9 } : reply;
-  const [call, stream] = [transport.call.bind(transport), transport.stream.bind(transport)];
+  const call = transport.call.bind(transport);
+  const stream = transport.stream.bind(transport);
   transport.call = async (to, method, request, timeoutMs) =>
     lowered(await call(to, method, request, timeoutMs));
   transport.stream = (to, method, replies) =>
