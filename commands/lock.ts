@@ -14,6 +14,11 @@ import { onAbort } from "../core/client/abort.ts";
 import type { Lock } from "../core/client/api.ts";
 import { messageOf } from "../core/platform/errors.ts";
 
+export const lockFlags = [
+  flag("ttl DURATION", "the lock expires this long after its holder has crashed (default 10s)"),
+  flag("wait DURATION", "give up after this duration, with exit code 3 (default: never)"),
+];
+
 export const lockCommand: Command = {
   summary: "run a command under a lock",
   usage: "lock NAME [flags] [-- COMMAND...]",
@@ -27,46 +32,55 @@ exit code is 4. Without a command, it prints the token, and holds the lock until
   examples: ["kv lock migration -- ./migrate.sh --all", "kv lock report --wait 0s --ttl 30s -- make report"],
   arity: [1, 1],
   takesCommand: true,
-  flags: [
-    ...clientFlags,
-    flag("ttl DURATION", "the lock expires this long after its holder has crashed (default 10s)"),
-    flag("wait DURATION", "give up after this duration, with exit code 3 (default: never)"),
-  ],
-  async run(context) {
-    const { io, args: [name], flags, userCommand } = context;
-    if (userCommand?.length === 0) throw new UsageError("the command after -- is missing");
-    const ttlMs = flags.duration("ttl");
-    const waitMs = flags.duration("wait");
-    const client = await context.connect();
-    using supervisor = new Supervisor(io);
-    let dequeued: Promise<void> | undefined;
-    try {
-      await using lock = await client.lock(name!, {
-        ...ttlMs !== undefined && { ttlMs },
-        ...waitMs !== undefined && { waitMs },
-        signal: supervisor.stopped,
-        onBackgroundWork: (work) => dequeued = work,
-      });
-      return supervisor.signalCode ?? await hold(context, lock, supervisor);
-    } catch (error) {
-      if (supervisor.signalCode === undefined || error instanceof UnfinishedError) throw error;
-      return supervisor.signalCode;
-    } finally {
-      // A ticket that stayed in the queue would hold up the next waiter until its TTL expires.
-      await dequeued;
-    }
-  },
+  flags: [...clientFlags, ...lockFlags],
+  run: (context) => runLocked(context, { announce: (token) => context.io.out(`${token}\n`) }),
 };
+
+/** What tells `kv elect` from `kv lock`. */
+interface Role {
+  /** The candidate's value in an election. */
+  readonly value?: Uint8Array;
+  /** Prints that the lock is held, if there is no command to run. */
+  readonly announce: (token: number) => void;
+}
+
+/** Holds the lock that the first argument names, while the user's command runs or until a signal. */
+export async function runLocked(context: Context, { value, announce }: Role): Promise<number> {
+  const { io, args: [name], flags, userCommand } = context;
+  if (userCommand?.length === 0) throw new UsageError("the command after -- is missing");
+  const ttlMs = flags.duration("ttl");
+  const waitMs = flags.duration("wait");
+  const client = await context.connect();
+  using supervisor = new Supervisor(io);
+  let dequeued: Promise<void> | undefined;
+  try {
+    await using lock = await client.lock(name!, {
+      ...ttlMs !== undefined && { ttlMs },
+      ...waitMs !== undefined && { waitMs },
+      ...value !== undefined && { value },
+      signal: supervisor.stopped,
+      onBackgroundWork: (work) => dequeued = work,
+    });
+    return supervisor.signalCode ?? await hold(context, lock, supervisor, announce);
+  } catch (error) {
+    if (supervisor.signalCode === undefined || error instanceof UnfinishedError) throw error;
+    return supervisor.signalCode;
+  } finally {
+    // A ticket that stayed in the queue would hold up the next waiter until its TTL expires.
+    await dequeued;
+  }
+}
 
 /** Does what the lock was taken for, and resolves with the exit code. */
 async function hold(
-  { io, userCommand }: Context,
+  { userCommand }: Context,
   { token, lost }: Lock,
   supervisor: Supervisor,
+  announce: Role["announce"],
 ): Promise<number> {
   lost.throwIfAborted();
   if (userCommand === undefined) {
-    io.out(`${token}\n`);
+    announce(token);
     await new Promise<void>((resolve) => onAbort(AbortSignal.any([lost, supervisor.stopped]), resolve));
     if (lost.aborted) throw new UnfinishedError(messageOf(lost.reason));
     return ExitCode.done;

@@ -116,7 +116,7 @@ if [ "${1:-}" = up ]; then
 elif [ "${1:-}" = server ]; then
   run=--allow-run
 fi
-case " $* " in *" lock"*" -- "* | *" watch"*" -- "*) run=--allow-run ;; esac
+case " $* " in *" lock"*" -- "* | *" elect"*" -- "* | *" watch"*" -- "*) run=--allow-run ;; esac
 # Backups and restores yield the CPU to servers on the same machine. kv itself cannot renice V8's threads.
 case ${1:-} in backup | restore) renice -n 10 -p $$ >/dev/null 2>&1 || true ;; esac
 # @CGROUP_LIMITS@

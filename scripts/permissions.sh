@@ -76,7 +76,7 @@ kv_starts_with() {
 # Also true for a command line that may name a program of the user's.
 kv_starts_processes() {
   [[ ${1:-} != server ]] || return 0
-  case " $* " in *" lock"*" -- "* | *" watch"*" -- "*) return 0 ;; esac
+  case " $* " in *" lock"*" -- "* | *" elect"*" -- "* | *" watch"*" -- "*) return 0 ;; esac
   # Flags may come before the command.
   [[ ${1:-} == up || (${1:-} == -* && " $* " == *" up "*) ]] || return 1
   local argument

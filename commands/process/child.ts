@@ -1,4 +1,4 @@
-/** Runs the user's COMMAND of `kv lock` and `kv watch`. Its words and data never pass through a shell. */
+/** Runs the user's COMMAND of `kv lock`, `kv elect` and `kv watch`. Its words and data never pass through a shell. */
 
 import { constants } from "node:os";
 import type { Io } from "../framework/io.ts";

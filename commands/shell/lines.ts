@@ -17,13 +17,14 @@ const OUTSIDE_ONLY = [
   "standby",
   "redis",
   "lock",
+  "elect",
   "export",
   "import",
   "completion",
   "licenses",
 ];
 /** The commands that work only on the keys of database 0. */
-const DATABASE_0_ONLY = ["put", "del", "add", "expire", "elect", "txn", "dump", "explain"];
+const DATABASE_0_ONLY = ["put", "del", "add", "expire", "txn", "dump", "explain"];
 /** The commands that read a VALUE of `-` from standard input. */
 const READS_VALUES = ["put", "txn"];
 /** The shell's own commands, with their usage and summary. */

@@ -16,27 +16,36 @@ function start(client: FakeClient, ...words: string[]) {
   return { code, stop: stopped.resolve, printed: printed.promise, stdout: recorded.stdout };
 }
 
-Deno.test("elect: a candidate leads until it is stopped, and others see that", async () => {
+Deno.test("elect: a candidate leads while its command runs, and a follower sees that", async () => {
   const client = new FakeClient();
-  assertEquals(await run(client, "elect", "e"), [1, "no leader\n", ""]);
   const follower = start(client, "elect", "e", "--follow");
   await follower.printed;
-  const candidate = start(client, "elect", "e", "host a");
-  await candidate.printed;
-  const line = 'leader 1 "host a"\n';
-  assertEquals([candidate.stdout(), await run(client, "elect", "e")], [line, [0, line, ""]]);
-  candidate.stop();
-  assertEquals([await candidate.code, await run(client, "elect", "e")], [0, [1, "no leader\n", ""]]);
+  const command = ["sh", "-c", 'exit "4$KV_LOCK_TOKEN"'];
+  assertEquals(await run(client, "elect", "e", "host a", "--", ...command), [41, "", ""]);
+  assertEquals(await run(client, "elect", "e"), [1, "no leader\n", ""]);
   follower.stop();
-  assertEquals([await follower.code, follower.stdout()], [0, `no leader\n${line}no leader\n`]);
+  assertEquals([await follower.code, follower.stdout()], [0, 'no leader\nleader 1 "host a"\nno leader\n']);
 });
 
-Deno.test("elect: a lost lead is an error, and so is a flag of the other role", async () => {
+Deno.test("elect: a candidate without a command leads until it loses the lead", async () => {
   const client = new FakeClient();
-  const candidate = start(client, "elect", "e", "a", "--ttl", "60ms");
+  const loss = new AbortController();
+  const lock = client.lock.bind(client);
+  client.lock = async (name, options) => {
+    const held = await lock(name, options);
+    const release = () => held.release();
+    return { token: held.token, lost: loss.signal, release, [Symbol.asyncDispose]: release };
+  };
+  const candidate = start(client, "elect", "e", "a");
   await candidate.printed;
-  await client.delete("e");
-  assertEquals(await candidate.code, 6);
-  assertEquals((await run(client, "elect", "e", "a", "--follow"))[0], 2);
-  assertEquals((await run(client, "elect", "e", "--ttl", "1s"))[0], 2);
+  const line = "leader 1 a\n";
+  assertEquals([candidate.stdout(), await run(client, "elect", "e")], [line, [0, line, ""]]);
+  assertEquals((await run(client, "elect", "e", "b", "--wait", "0s"))[0], 3);
+  loss.abort(new Error("the lock is lost"));
+  assertEquals(await candidate.code, 4);
+});
+
+Deno.test("elect refuses a flag of the other role", async () => {
+  assertEquals((await run(new FakeClient(), "elect", "e", "a", "--follow"))[0], 2);
+  assertEquals((await run(new FakeClient(), "elect", "e", "--ttl", "1s"))[0], 2);
 });
