@@ -109,6 +109,8 @@ export async function runServer(context: Context): Promise<number> {
     if (machine.isAlone && files.savePoints?.savesAtStop(wish)) {
       supervisor.saving();
       await port.close();
+      // Native clients and `kv redis` write through the node's port, from which the save reads.
+      await node().endWrites();
       await files.savePoints.saveAtStop();
     }
   } catch (error) {

@@ -85,6 +85,8 @@ interface Peer {
 const SHARE_WAIT_MS = 5000;
 /** How long a node that has left tries to delete its replicas. */
 const ORPHANS_WAIT_MS = 3000;
+/** How often a node that takes no more writes looks whether the last ones have ended. */
+const LAST_WRITES_POLL_MS = 5;
 
 /**
  * A node from start to stop: it serves the slots that it owns, and follows others. A standby only follows, until
@@ -298,6 +300,18 @@ export class DataNode {
   async stop(): Promise<void> {
     if (this.#stopping === undefined) await this.#retire();
     await this.#stop(undefined);
+  }
+
+  /**
+   * Refuses the writes of all clients from this call on, for good, and goes on serving reads. Resolves when the writes
+   * that were under way have ended.
+   */
+  async endWrites(): Promise<void> {
+    const { ownership } = this.#slots;
+    ownership.finalRefusal ??= new KvError("unavailable", "the server is stopping; nothing was done");
+    while (ownership.owners.values().some((owner) => !owner.idle)) {
+      await this.options.world.clock.sleep(LAST_WRITES_POLL_MS);
+    }
   }
 
   /** Resolves when the node's newest ring is on its disk. */

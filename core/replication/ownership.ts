@@ -74,6 +74,8 @@ export class Ownership implements GrantedLeases {
   /** How often this process has become the owner of a slot. */
   begun = 0;
   lapses = 0;
+  /** The error for all writes of clients, once this process takes no more of them. Reads go on. */
+  finalRefusal: KvError | undefined;
 
   constructor(private readonly parts: OwnershipParts) {
     const { engine, clock, log, msn } = parts;
@@ -305,7 +307,8 @@ export class Ownership implements GrantedLeases {
     const readers = this.#readers.get(slot) ?? new Readers();
     this.#readers.set(slot, readers);
     const parts = { ...this.parts, leases: this, clocks: this.clocks, cleanStop: this.cleanStop, readers };
-    this.#owners.set(slot, new SlotOwner(parts, slot, epoch, lineage));
+    const finalRefusal = () => this.finalRefusal;
+    this.#owners.set(slot, new SlotOwner({ ...parts, finalRefusal }, slot, epoch, lineage));
   }
 
   #end(slot: number, why: string): void {

@@ -44,6 +44,8 @@ export interface OwnerParts extends AppenderParts, ReadGrantsParts {
   readonly committed: (slot: number, records: readonly EncodedRecord[]) => boolean;
   /** Requests heartbeats, because a reply to a client waits for the followers to confirm the ownership. */
   readonly confirm?: (() => void) | undefined;
+  /** Returns the error for all writes of clients, once this process takes no more of them. */
+  readonly finalRefusal?: () => KvError | undefined;
 }
 
 /**
@@ -338,7 +340,8 @@ export class SlotOwner implements Owner {
       if (again === undefined || !this.#deferWrite(request, waiter, again)) waiter.failed(refusal);
       return;
     }
-    if (this.seal !== undefined) return waiter.failed(sealedError(this.#sealing));
+    const sealed = this.sealRefusal([]);
+    if (sealed !== undefined) return waiter.failed(sealed);
     // A write that waited for memory would hold still more of it.
     const shortage = this.#backpressure();
     if (shortage !== undefined) return waiter.failed(shortage);
@@ -346,12 +349,13 @@ export class SlotOwner implements Owner {
   }
 
   /**
-   * Returns the error for these units' writes if the cluster is sealed, and otherwise undefined. Just before it seals
-   * the cluster, a final export already refuses blocking pops, whose elements might have to be pushed back.
+   * Returns the error for these units' writes if the cluster is sealed, or this process takes no more writes. Just before
+   * it seals the cluster, a final export already refuses blocking pops, whose elements might have to be pushed back.
    */
   sealRefusal(units: readonly { mayNeedPushBack?(): boolean }[]): KvError | undefined {
     if (this.seal !== undefined) return sealedError(this.#sealing);
-    if (this.#sealing.finalExport === undefined) return undefined;
+    const final = this.#parts.finalRefusal?.();
+    if (final !== undefined || this.#sealing.finalExport === undefined) return final;
     return units.some((unit) => unit.mayNeedPushBack?.()) ? sealedError(this.#sealing) : undefined;
   }
 

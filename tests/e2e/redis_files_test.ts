@@ -6,6 +6,7 @@ import { freePort } from "./harness/ports.ts";
 import { KvProcess, TempDirectory } from "./harness/process.ts";
 import { ServerMachine } from "./harness/servers.ts";
 import { redisReplies } from "./redis/inline.ts";
+import { connect } from "../../core/client/connect.ts";
 import { needs } from "../runner/tools.ts";
 
 class Turns {
@@ -91,4 +92,19 @@ filesTest("Redis refuses its old log, and kv a new one", async (turns) => {
 filesTest("a server that began without any saves nothing", async (turns) => {
   assertEquals(await turns.kv("--appendonly yes", "SET a 1"), "+OK");
   assertEquals([...Deno.readDirSync(turns.dir)].map(({ name }) => name), ["kv-server"]);
+});
+
+filesTest("the save at a stop has every write that a native client got acknowledged", async (turns) => {
+  const node = `127.0.0.1:${freePort()}`;
+  await using server = new ServerMachine(turns.flags(`--shutdown-on-sigterm save --addr ${node}`));
+  await server.ask("PING");
+  using cleanup = new DisposableStack();
+  const client = cleanup.adopt(connect(node, { timeoutMs: 5000 }), (client) => client.close());
+  let acknowledged = 0;
+  const write = () => client.put(`key${acknowledged}`, "value").then(() => ++acknowledged, () => 0);
+  assertEquals(await write(), 1);
+  const stopped = server.stop().finally(() => client.close());
+  while (await write() > 0);
+  await stopped;
+  assertEquals(await turns.redis("", `EXISTS key${acknowledged - 1}`), ":1");
 });
