@@ -667,7 +667,7 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
   {
     name: "the next page starts one key too late",
     file: "core/node/listing.ts",
-    find: "next: bytesFromBinary(key) }",
+    find: "next: bytesFromBinary(reverse ? `${key}\\0` : key) }",
     replace: "next: bytesFromBinary(`${key}\\0`) }",
     why: "a list omits keys",
     profile: "programs",
