@@ -14,6 +14,9 @@ const STEP_FUEL = 500;
  * by itself is given up.
  */
 const CROWDED_BYTES = 4 << 20;
+/** Once a message has cost this much, patterns that take far more than ordinary ones count as costly too. */
+const MESSAGE_FUEL = 20_000;
+const ORDINARY_PATTERN_FUEL = 5;
 /** When the waiting deliveries take this much memory, the oldest must go at once. */
 const WAITING_BYTES_MAX = 16 << 20;
 /** What a waiting delivery takes in memory, besides its texts. */
@@ -80,8 +83,8 @@ export class Deliveries {
   }
 
   #step(search: PatternSearch): void {
-    search.advance(STEP_FUEL);
-    if (this.isCrowded) search.skipIfCostly(STEP_FUEL);
+    const patternFuelMax = search.fuel > MESSAGE_FUEL ? ORDINARY_PATTERN_FUEL : STEP_FUEL;
+    search.advance(STEP_FUEL, this.isCrowded ? patternFuelMax : Infinity);
   }
 
   #send(delivery: Delivery): void {

@@ -60,36 +60,38 @@ export class PatternIndex {
 export class PatternSearch {
   /** The patterns that have matched so far. One that was removed and added again may be tried twice. */
   readonly found = new Set<string>();
-  /** The patterns that {@link skipIfCostly} has given up. */
+  /** The patterns that were given up as too costly. */
   skipped: string[] | undefined = undefined;
   isDone = false;
+  /** The fuel that the search has used so far. */
+  fuel = 0;
   #match: GlobMatch | undefined;
   /** The fuel that `#match` has used so far. */
   #matchFuel = 0;
 
   constructor(private readonly candidates: Iterator<string, undefined>, private readonly channel: string) {}
 
-  /** Goes on until all are tried, or about `fuelMax` is used. Returns the fuel that it has used. */
-  advance(fuelMax: number): number {
+  /**
+   * Goes on until all are tried, or about `fuelMax` is used. Returns the fuel that it has used.
+   *
+   * @param patternFuelMax a pattern that is undecided after this much fuel is skipped
+   */
+  advance(fuelMax: number, patternFuelMax = Infinity): number {
     let fuel = 0;
     while (fuel < fuelMax) {
       const match = this.#match ?? this.#nextMatch();
       this.isDone = match === undefined;
       if (match === undefined) break;
-      const used = PATTERN_FUEL + match.advance(fuelMax - fuel);
+      const used = PATTERN_FUEL + match.advance(Math.min(fuelMax - fuel, patternFuelMax));
       fuel += used;
       this.#matchFuel = used + (match === this.#match ? this.#matchFuel : 0);
       if (match.result) this.found.add(match.pattern);
-      this.#match = match.result === undefined ? match : undefined;
+      const isSkipped = match.result === undefined && this.#matchFuel >= patternFuelMax;
+      if (isSkipped) (this.skipped ??= []).push(match.pattern);
+      this.#match = match.result === undefined && !isSkipped ? match : undefined;
     }
+    this.fuel += fuel;
     return fuel;
-  }
-
-  /** Gives up the pattern that is being tried, if it alone has used this much fuel. */
-  skipIfCostly(fuel: number): void {
-    if (this.#match === undefined || this.#matchFuel < fuel) return;
-    (this.skipped ??= []).push(this.#match.pattern);
-    this.#match = undefined;
   }
 
   #nextMatch(): GlobMatch | undefined {

@@ -63,7 +63,7 @@ export const COSTLY_TEXT_MUTANTS: readonly Mutant[] = [
   ], [
     "costly text: a burst of ordinary messages ends in a gap",
     "pattern_index.ts",
-    " || this.#matchFuel < fuel",
+    " && this.#matchFuel >= patternFuelMax",
     "",
     "subscribers of ordinary patterns are closed",
   ]]),

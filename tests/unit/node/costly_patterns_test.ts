@@ -123,6 +123,22 @@ Deno.test("costly patterns: a burst beside thousands of cheap patterns slows the
   assertEquals([got, channels.isCrowded], [Array(24).fill(1 << 20), false]);
 });
 
+Deno.test("costly patterns: many patterns that are each a little costly are given up too", async () => {
+  const channels = new Channels(new TestClock());
+  const got: string[] = [];
+  const audienceOf = (name: string) =>
+    new Audience(MEMBER, () => got.push(name), () => got.push(`${name}: gap`));
+  const greedy = audienceOf("greedy");
+  for (let i = 0; i < 2000; i++) channels.set(greedy, Topic.PATTERN, `*${"a".repeat(20)}?${i}*`, 1);
+  channels.set(audienceOf("modest"), Topic.PATTERN, "a*", 1);
+  for (let i = 0; i < 8; i++) channels.publish("a".repeat(600), "x".repeat(1 << 20));
+  await settled();
+  assertEquals([new Set(got), got.filter((each) => each === "modest").length], [
+    new Set(["greedy: gap", "modest"]),
+    8,
+  ]);
+});
+
 Deno.test("costly patterns: PUBLISH counts its subscribers in steps, and spends fuel", () => {
   const { channels } = subscribed();
   let fuel = 0;
