@@ -9,7 +9,7 @@ passwordSecretKey: password
 allowNoPassword: false
 users: {}
 tlsTransition: false
-reads: leased
+reads: confirmed
 announceZones: false
 config: ""
 affinity: {}
