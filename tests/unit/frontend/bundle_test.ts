@@ -135,7 +135,7 @@ Deno.test("bundles: above maxmemory, a command that frees memory runs, and admit
 });
 
 Deno.test("bundles: each command runs once through a failover", async () => {
-  const { pipeline, killAtCommit, call, bundleSizes } = await pipelining();
+  const { pipeline, killAtCommit, call, bundleSizes } = await pipelining({ minInSync: 1 });
   killAtCommit("n");
   assertEquals(await pipeline("INCR n", "INCR n", "INCR n"), ["1", "2", "3"]);
   assertEquals([await call("GET n"), bundleSizes()], ["3", [3]]);

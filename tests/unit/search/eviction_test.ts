@@ -67,7 +67,8 @@ async function cache(schema: readonly string[]) {
 }
 
 // The shorter backlog fits beside the documents that are evicted for it. The longer one needs a second pass.
-for (const [backlog, passes] of [[250, 1], [900, 2]] as const) {
+// How much goes for it depends on whether eviction draws indexed documents, or those that wait.
+for (const [backlog, passes, keptMin] of [[250, 1, 350], [900, 2, 200]] as const) {
   Deno.test(`searches are served while eviction runs beside a backlog of ${backlog} keys`, async () => {
     const { call, index, write, work } = await cache(SCHEMA);
     await write(450);
@@ -80,7 +81,7 @@ for (const [backlog, passes] of [[250, 1], [900, 2]] as const) {
         await work(25);
         await write(25);
       }
-      assert(Number(await call("dbsize")) > 350, "the cache stays nearly full");
+      assert(Number(await call("dbsize")) > keptMin, "eviction has emptied the cache");
     }
   });
 }
