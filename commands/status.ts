@@ -41,8 +41,8 @@ detailed line instead, and each data node a line for each follower, with its lag
 The line "ring level" says which formats the cluster uses. The level rises when an upgrade has ended.
 
 With --output json it prints {"verdict": {"state", "problems": [{"state", "what", "todo", "slots",
-"kind", "commands"}], "notes"}, "level", "forced"}, and then a document for each server. "forced" lists
-the latest times that an operator forced an owner on slots; it is absent if that never happened.`,
+"kind", "commands"}], "notes"}, "level", "forced"}, and then a document for each server. "forced"
+lists the latest times that an operator forced an owner on slots; it is absent if none has.`,
   examples: ["kv status", "kv status --verbose", "kv status --output json --addr :9666,:9667"],
   isShortLived: true,
   flags: [

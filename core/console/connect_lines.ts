@@ -12,6 +12,8 @@ import { shellWord } from "../platform/shell_word.ts";
 export interface RedisEndpoint {
   readonly address: Address;
   readonly hasTls: boolean;
+  /** Whether the port asks each client for a certificate. */
+  readonly needsCertificate?: boolean;
 }
 
 /** What the console needs to know, besides the cluster's status, to show how a client connects. */
@@ -97,8 +99,12 @@ function redisLine(servers: readonly ServerStatus[], addresses: string, reach: R
   const { host, port } = splitAddress(address);
   const { hasTls } = reach.redis ?? reach;
   const tls = hasTls ? " --tls --cacert CERT_DIR/ca.crt" : "";
-  const login = hasTls || reach.hasPassword ? " --askpass" : "";
-  return { title: "Redis clients", text: `redis-cli -h ${shellWord(host)} -p ${port}${tls}${login}` };
+  const certificate = reach.redis?.needsCertificate ? " --cert CLIENT_CERT --key CLIENT_KEY" : "";
+  const login = reach.hasTls || reach.hasPassword ? " --askpass" : "";
+  return {
+    title: "Redis clients",
+    text: `redis-cli -h ${shellWord(host)} -p ${port}${tls}${certificate}${login}`,
+  };
 }
 
 function shardLines(servers: readonly ServerStatus[]): Line[] {

@@ -16,7 +16,7 @@ import { slotOfBytes } from "../ring/keys.ts";
 
 const PAGE_ENTRIES = 100;
 /** The first page also shows the directories among this many further entries. */
-const LOOKAHEAD_ENTRIES = 10_000;
+const LOOKAHEAD_ENTRIES = 5000;
 const BROWSE_ENTRIES_MAX = 1000;
 /** The length at which a value is truncated, unless the page asks for all of it. */
 const VALUE_BYTES = 64 * 1024;

@@ -295,6 +295,14 @@ export const TROUBLE_TYPES = {
     todo: "restart this server, or use CONFIG SET",
     graceMs: 0,
   },
+  "revoked-password": {
+    kind: "servers",
+    weight: "note",
+    level: "warn",
+    what: "the configured password is not valid in this cluster, and opens nothing",
+    todo: "set requirepass or KV_REDIS_PASSWORD to one that the cluster has, and restart this server",
+    graceMs: 0,
+  },
   "password": {
     kind: "servers",
     weight: "symptom",

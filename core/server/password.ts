@@ -30,6 +30,7 @@ export class PasswordAnnouncer {
   #settled: Ring | undefined;
   #isSending = false;
   readonly #trouble: Trouble;
+  readonly #revoked: Trouble;
 
   /** Creates the announcer. `announced` is called when the cluster has taken a changed setting. */
   constructor(
@@ -38,12 +39,16 @@ export class PasswordAnnouncer {
     private readonly announced: () => Promise<void>,
   ) {
     this.#trouble = new Trouble(parts, "password");
+    this.#revoked = new Trouble(parts, "revoked-password");
   }
 
   start(): Cancel {
     this.#warnIfRevoked();
     this.#check();
-    return this.parts.clock.every(POLL_MS, () => this.#check());
+    return this.parts.clock.every(POLL_MS, () => {
+      if (this.#revoked.lasting !== undefined) this.#warnIfRevoked();
+      this.#check();
+    });
   }
 
   #check(): void {
@@ -77,8 +82,7 @@ export class PasswordAnnouncer {
     const { password, isChanged } = this.configured;
     const known = this.parts.node.ring?.passwords?.known ?? [];
     if (password === undefined || isChanged || known.length === 0) return;
-    if (known.some(({ hash }) => hash === password.hash)) return;
-    const way = "Set requirepass or KV_REDIS_PASSWORD to one that the cluster has";
-    this.parts.log("warn", `the configured password is not valid in this cluster, and opens nothing. ${way}`);
+    if (known.some(({ hash }) => hash === password.hash)) return this.#revoked.resolve();
+    this.#revoked.report("it has been changed or removed since this server was configured");
   }
 }

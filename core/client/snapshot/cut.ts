@@ -12,7 +12,6 @@
 
 import type { Cut, LogPosition } from "../api.ts";
 import type { CallContext } from "../owners.ts";
-import { known } from "../../platform/assert.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Address } from "../../platform/ports.ts";
 import { OUTAGE_MS, SKEW_MS } from "../../platform/timing.ts";
@@ -51,7 +50,8 @@ export async function findCut(
   const release = async ([address, slots]: [Address, number[]], timeoutMs: number) => {
     const askedMs = clock.wallMs();
     const reply = await transport.call(address, databases.release, { id }, timeoutMs);
-    const wallMs = known(reply.wallMs, "the time of a cut");
+    const { wallMs } = reply;
+    if (wallMs === undefined) throw new KvError("internal", `${address} has not told the time of the cut`);
     const skewMs = skewOf(wallMs, askedMs, clock.wallMs());
     if (slots.includes(0)) time = { atMs: wallMs, skewMs };
     for (const [i, slot] of slots.entries()) {

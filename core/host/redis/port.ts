@@ -314,12 +314,18 @@ export class RedisPort {
     const address = () => this.address;
     const accounts = () => this.#isStopped ? undefined : this.#listening?.accounts;
     const hasTls = this.certificates !== undefined && !this.options.isPlain;
+    const parameters = this.#parameters;
     return {
       get address() {
         return address();
       },
       get redis() {
-        return { address: address(), hasTls };
+        const tlsPort = parameters.get("tls-port");
+        if (tlsPort === 0) return { address: address(), hasTls };
+        // The address is that of `port` if there is one, which is then unencrypted.
+        const isTlsPort = splitAddress(address()).port === tlsPort;
+        const needsCertificate = isTlsPort && parameters.get("tls-auth-clients") === "yes";
+        return { address: address(), hasTls: isTlsPort, needsCertificate };
       },
       isReady: () => this.#isReady(),
       needsLogin: () => this.#needsLogin ?? this.#password !== undefined,

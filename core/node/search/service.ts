@@ -108,7 +108,7 @@ export class SearchService {
       gauge(
         "kv_search_building",
         "Indexes that are being built from the stored keys.",
-        indexes.all.filter(({ slots }) => slots.some(({ isBuilding }) => isBuilding)).length,
+        indexes.all.filter(({ slots }) => slots.some((each) => each.isBuilding && !each.isRenewing)).length,
       ),
       gauge("kv_search_cursors", "Open cursors of FT.AGGREGATE.", indexes.cursors.size),
       gauge("kv_search_cursor_bytes", "Memory of the open cursors.", engine.memory.cursorBytes),
