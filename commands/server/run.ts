@@ -12,7 +12,7 @@ import { idle } from "./drained.ts";
 import { checkFounding, checkRestoreFlags, namesArchive } from "./founding.ts";
 import { firstAddress, serverSockets } from "../../core/host/server/listeners.ts";
 import { hasPeers } from "../../core/host/server/machine.ts";
-import { barrierAt, OwnPorts } from "../../core/host/server/own_ports.ts";
+import { barrierAt, GrpcPorts } from "../../core/host/server/grpc_ports.ts";
 import { planOf, type ServerContext } from "./context.ts";
 import { clientOptionsOf, pathOf } from "../../core/host/server/plan.ts";
 import { ownPod } from "../../core/host/server/pod.ts";
@@ -62,7 +62,7 @@ export async function runServer(context: Context): Promise<number> {
   const machine = hasPeers(plan.typed)
     ? (await import("./peers.ts")).peerMachine(plan)
     : standaloneMachine(plan);
-  const ownPorts = new OwnPorts(plan, machine, users.restrictsDefault);
+  const grpcPorts = new GrpcPorts(plan, machine, users.restrictsDefault);
   const shutdown = Promise.withResolvers<SaveWish>();
   const node = (): DataNode => known(server.node, "the node of a server that serves");
   const files = new RedisFiles(plan, () => connectTo(plan, node().address));
@@ -75,7 +75,7 @@ export async function runServer(context: Context): Promise<number> {
   await port.checkAddress();
   claimStore(plan);
   keepTlsStage(plan);
-  ownPorts.keepPassword();
+  grpcPorts.keepPassword();
   files.dumpFile?.removeUnfinished();
   cleanup.defer(() => files.dumpFile?.removeUnfinished());
   openLog(plan);
@@ -90,7 +90,7 @@ export async function runServer(context: Context): Promise<number> {
   const ended = stopRequestOf(plan, shutdown.promise);
   releaseStarter(plan);
   const serving = server.start().then(({ log }) => {
-    ownPorts.usersApplied();
+    grpcPorts.usersApplied();
     monitored.push(port.source);
     if (port.isOpen) files.startSaving(known(port.frontEnd, "the front end of an open port"));
     if (plan.hasRedisDefaults && isOpenToAll(plan, users.declared)) {

@@ -79,7 +79,7 @@ export const SECRET_MUTANTS: readonly Mutant[] = [
     "if (problems.length >= 0) return;",
     "machines talk without the encryption that the file asks for",
   ]]),
-  ...mutantsOf("core", { test: "tests/e2e/own_ports_test.ts", filter: "keeps a stranger out" }, [[
+  ...mutantsOf("core", { test: "tests/e2e/grpc_ports_test.ts", filter: "keeps a stranger out" }, [[
     "the console ignores a barrier",
     "console/routes.ts",
     "if (barrier !== undefined) {",

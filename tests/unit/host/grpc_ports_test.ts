@@ -3,7 +3,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { confOf } from "../../../core/host/conf/conf.ts";
 import { readDirectives } from "../../../commands/server/arguments.ts";
-import { barrierAt, OwnPorts } from "../../../core/host/server/own_ports.ts";
+import { barrierAt, GrpcPorts } from "../../../core/host/server/grpc_ports.ts";
 import type { Plan } from "../../../core/host/server/plan.ts";
 import { FlagValues } from "../../../commands/framework/command.ts";
 import { serverCommand } from "../../../commands/server.ts";
@@ -27,11 +27,11 @@ async function planWith(line: string): Promise<Plan> {
 /** The credentials of a standalone server whose gRPC port is at this address. */
 async function credentialsAt(address: string, line: string): Promise<Credentials> {
   const plan = await planWith(line);
-  new OwnPorts(plan, { node: { address } } as Machine, false);
+  new GrpcPorts(plan, { node: { address } } as Machine, false);
   return plan.credentials;
 }
 
-Deno.test("own ports: bind keeps out who arrives at another address of the network", async () => {
+Deno.test("gRPC ports: bind keeps out who arrives at another address of the network", async () => {
   const cases = [
     ["127.0.0.1 -::1", "10.0.0.1"],
     ["localhost", "db1"],
@@ -52,7 +52,7 @@ Deno.test("own ports: bind keeps out who arrives at another address of the netwo
   );
 });
 
-Deno.test("own ports: bind keeps out nobody who can reach one of its addresses", async () => {
+Deno.test("gRPC ports: bind keeps out nobody who can reach one of its addresses", async () => {
   const cases = [
     ["10.0.0.1", "127.0.0.1"],
     ["10.0.0.1", "::ffff:127.0.0.1"],
@@ -66,7 +66,7 @@ Deno.test("own ports: bind keeps out nobody who can reach one of its addresses",
   }
 });
 
-Deno.test("own ports: they need a login if protected mode leaves no address to a client without one", async () => {
+Deno.test("gRPC ports: they need a login if protected mode leaves no address to a client without one", async () => {
   const needsLogin = async (line: string) => (await credentialsAt("127.0.0.1:9666", line)).needsLogin;
   assertEquals(await needsLogin("--bind 10.0.0.1"), true);
   assertEquals(await needsLogin("--bind 10.0.0.1 --protected-mode no"), false);

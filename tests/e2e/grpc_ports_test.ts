@@ -72,7 +72,7 @@ for (const [name, line] of Object.entries(RESTRICTIONS)) {
   });
 }
 
-Deno.test("own ports: the operator's password outlasts a restart, and a flag opens the ports", async () => {
+Deno.test("gRPC ports: the operator's password outlasts a restart, and a flag opens the ports", async () => {
   await using directory = await TempDirectory.make();
   const node = `127.0.0.1:${freePort()}`;
   const flags = ["--dir", directory.path, "--addr", node, "--port", "0", "--unixsocket", "kv.sock"];
@@ -88,7 +88,7 @@ Deno.test("own ports: the operator's password outlasts a restart, and a flag ope
   assert(!server.process.err.includes(password));
 });
 
-Deno.test("own ports: a password that was given as a hash opens them after its first use", async () => {
+Deno.test("gRPC ports: a password that was given as a hash opens them after its first use", async () => {
   await using directory = await TempDirectory.make();
   const node = `127.0.0.1:${freePort()}`;
   const hash = new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode("pw"))).toHex();
@@ -104,7 +104,7 @@ Deno.test("own ports: a password that was given as a hash opens them after its f
 });
 
 Deno.test(
-  "own ports: with TLS, a token needs a certificate if the Redis port asks for one",
+  "gRPC ports: with TLS, a token needs a certificate if the Redis port asks for one",
   needs("redis"),
   async () => {
     await using directory = await TempDirectory.make();
@@ -141,7 +141,7 @@ Deno.test(
   },
 );
 
-Deno.test("own ports: the password of kv up guards them too", async () => {
+Deno.test("gRPC ports: the password of kv up guards them too", async () => {
   await using directory = await TempDirectory.make();
   const master = `127.0.0.1:${freePort()}`;
   const flags = [
@@ -163,7 +163,7 @@ Deno.test("own ports: the password of kv up guards them too", async () => {
 });
 
 Deno.test(
-  "own ports: an empty machine joins a restricted cluster by the operator's file",
+  "gRPC ports: an empty machine joins a restricted cluster by the operator's file",
   needs("zookeeper"),
   async () => {
     await using stack = new AsyncDisposableStack();

@@ -13,7 +13,7 @@ import { messageOf } from "../../platform/errors.ts";
 import type { Machine } from "../../server/machine.ts";
 
 /** Keeps the server's credentials up to date with the directives, and with CONFIG SET. */
-export class OwnPorts {
+export class GrpcPorts {
   /** True while the server's files restrict the default user, and the ring may not have that restriction yet. */
   #awaitsUsers: boolean;
 
