@@ -45,117 +45,6 @@ __export(package_exports, {
 });
 module.exports = __toCommonJS(package_exports);
 
-// core/platform/errors.ts
-var ERROR_REASONS = [
-  "read-only",
-  "loading",
-  "too-few-replicas",
-  "out-of-memory",
-  "stale-history",
-  "other-loader",
-  "other-writer"
-];
-var KvError = class _KvError extends Error {
-  code;
-  fields;
-  name;
-  constructor(code, message, fields = {}, options) {
-    super(message, options), this.code = code, this.fields = fields, this.name = "KvError";
-    const reason = fields.reason ?? (options?.cause instanceof _KvError ? options.cause.reason : void 0);
-    if (reason !== void 0) this.reason = reason;
-  }
-};
-var UnreachableError = class extends KvError {
-  name = "UnreachableError";
-  /** Set if no server is at the address, with a reason such as "connection refused". Then nothing was sent. */
-  absence;
-  /**
-   * Whether the connection failed because the two sides disagree about TLS: only one uses it, or a certificate is
-   * refused.
-   */
-  isTlsMismatch;
-  /** Whether something listens at the address that is not a port for kv's own commands, such as a Redis port. */
-  isWrongPort;
-  constructor(message, options = {}) {
-    super("unreachable", message, {}, options);
-    this.absence = options.absence;
-    this.isTlsMismatch = options.isTlsMismatch ?? false;
-    this.isWrongPort = options.isWrongPort ?? false;
-  }
-};
-function messageOf(error) {
-  if (!(error instanceof Error)) return String(error);
-  const path = error.name === "NotCapable" && /^Requires all access to "(.*)"/.exec(error.message)?.[1];
-  return path ? `Deno keeps kv out of /dev, /proc and /sys, and so of ${path}. Choose a path elsewhere` : error.message;
-}
-
-// core/client/abort.ts
-function abortedError({ reason }) {
-  return reason instanceof KvError && reason.code !== "outcome-unknown" ? reason : new KvError("unavailable", "the call was aborted");
-}
-function closedError() {
-  return new KvError("unavailable", "the client was closed");
-}
-var subscriptions = /* @__PURE__ */ new WeakMap();
-function onAbort(signal, callback) {
-  if (signal?.aborted) callback();
-  if (signal === void 0 || signal.aborted) return () => {
-  };
-  let subscription = subscriptions.get(signal);
-  if (subscription === void 0) {
-    const callbacks2 = /* @__PURE__ */ new Set();
-    subscription = {
-      callbacks: callbacks2,
-      listener: () => callbacks2.forEach((each) => each())
-    };
-    subscriptions.set(signal, subscription);
-    signal.addEventListener("abort", subscription.listener);
-  }
-  const { callbacks, listener } = subscription;
-  const own = () => callback();
-  callbacks.add(own);
-  return () => {
-    if (!callbacks.delete(own) || callbacks.size > 0) return;
-    subscriptions.delete(signal);
-    signal.removeEventListener("abort", listener);
-  };
-}
-function abortable(work, signal) {
-  return new Promise((resolve, reject) => {
-    const cancel = onAbort(signal, () => reject(abortedError(signal)));
-    work.then(resolve, reject).finally(cancel);
-  });
-}
-var Scope = class {
-  #controller = new AbortController();
-  signal = this.#controller.signal;
-  #links;
-  constructor(parent, caller) {
-    this.#links = [
-      onAbort(parent, () => this.abort(parent.reason)),
-      onAbort(caller, () => this.abort(abortedError(caller)))
-    ];
-  }
-  abort(reason) {
-    this.#controller.abort(reason);
-  }
-  /** Detaches the scope from the parent's and the caller's signals, which may live much longer. */
-  close() {
-    for (const cancel of this.#links) cancel();
-  }
-};
-function deferred() {
-  let settlers;
-  const promise = new Promise((resolve, reject) => settlers = {
-    resolve,
-    reject
-  });
-  return {
-    promise,
-    ...settlers
-  };
-}
-
 // core/platform/assert.ts
 var Bug = class extends Error {
   name = "Bug";
@@ -167,9 +56,10 @@ function known(value, what) {
   if (value === void 0 || value === null) end(`this must be known, and is not: ${what}`);
   return value;
 }
+var isLooking = false;
 function end(message) {
   const bug = new Bug(message);
-  reportError(bug);
+  if (!isLooking) reportError(bug);
   throw bug;
 }
 
@@ -243,6 +133,18 @@ function copyOf(bytes) {
   copy.set(bytes);
   return copy;
 }
+function lengthOf(parts) {
+  return parts.reduce((sum, { length }) => sum + length, 0);
+}
+function joined(parts) {
+  const whole = newBytes(lengthOf(parts));
+  let at = 0;
+  for (const part of parts) {
+    whole.set(part, at);
+    at += part.length;
+  }
+  return whole;
+}
 function bytesFromText(text) {
   const { length } = text;
   const bytes = newBytes(length);
@@ -260,6 +162,418 @@ function binaryFromText(text) {
   return readBinary(bytesFromText(text));
 }
 
+// core/platform/errors.ts
+var ERROR_REASONS = [
+  "read-only",
+  "loading",
+  "too-few-replicas",
+  "out-of-memory",
+  "stale-history",
+  "other-loader",
+  "other-writer"
+];
+var KvError = class _KvError extends Error {
+  code;
+  fields;
+  name;
+  constructor(code, message, fields = {}, options) {
+    super(message, options), this.code = code, this.fields = fields, this.name = "KvError";
+    const reason = fields.reason ?? (options?.cause instanceof _KvError ? options.cause.reason : void 0);
+    if (reason !== void 0) this.reason = reason;
+  }
+};
+var UnreachableError = class extends KvError {
+  name = "UnreachableError";
+  /** Set if no server is at the address, with a reason such as "connection refused". Then nothing was sent. */
+  absence;
+  /**
+   * Whether the connection failed because the two sides disagree about TLS: only one uses it, or a certificate is
+   * refused.
+   */
+  isTlsMismatch;
+  /** Whether something listens at the address that is not a gRPC port of kv, such as a Redis port. */
+  isWrongPort;
+  constructor(message, options = {}) {
+    super("unreachable", message, {}, options);
+    this.absence = options.absence;
+    this.isTlsMismatch = options.isTlsMismatch ?? false;
+    this.isWrongPort = options.isWrongPort ?? false;
+  }
+};
+function messageOf(error) {
+  if (!(error instanceof Error)) return String(error);
+  const path = error.name === "NotCapable" && /^Requires all access to "(.*)"/.exec(error.message)?.[1];
+  return path ? `Deno keeps kv out of /dev, /proc and /sys, and so of ${path}. Choose a path elsewhere` : error.message;
+}
+function partialCopyText(source) {
+  return `Redis is loading the dataset in memory: kv has only a part of the keys of ${source} so far. Try again later, or run kv import --unfollow`;
+}
+function quietly(attempt) {
+  try {
+    return attempt();
+  } catch {
+    return void 0;
+  }
+}
+
+// core/platform/sha256.ts
+var import_node_crypto = require("node:crypto");
+function newSha256() {
+  return (0, import_node_crypto.createHash)("sha256");
+}
+
+// core/platform/microtask.ts
+var RESOLVED = Promise.resolve();
+function inMicrotask(work) {
+  void RESOLVED.then(work);
+}
+
+// core/platform/slice_queue.ts
+var ROUND_MS_MAX = 4;
+var ROUND_SLICES_MAX = 64;
+var POLL_MS = 1;
+var SliceQueue = class {
+  clock;
+  /** The requests, oldest first. While there are any, `#isRunning` holds. */
+  #waiting;
+  #isRunning;
+  constructor(clock) {
+    this.clock = clock;
+    this.#waiting = /* @__PURE__ */ new Set();
+    this.#isRunning = false;
+  }
+  add(fire) {
+    const request = {
+      fire
+    };
+    this.#waiting.add(request);
+    if (!this.#isRunning) this.#scheduleRound();
+    return () => void this.#waiting.delete(request);
+  }
+  /** Starts a round after the next poll, if any request is waiting at the end of this turn. */
+  #scheduleRound() {
+    this.#isRunning = true;
+    this.clock.afterTurn(() => {
+      this.#isRunning = this.#waiting.size > 0;
+      if (this.#isRunning) this.clock.after(POLL_MS, () => this.#runRound());
+    });
+  }
+  #runRound() {
+    const { clock } = this;
+    let endMs;
+    for (const request of this.#waiting.values().take(ROUND_SLICES_MAX)) {
+      clock.afterTurn(() => {
+        const nowMs = clock.monotonicMs();
+        endMs ??= nowMs + ROUND_MS_MAX;
+        if (nowMs < endMs && this.#waiting.delete(request)) request.fire();
+      });
+    }
+    this.#scheduleRound();
+  }
+};
+
+// core/platform/text.ts
+var EXCERPT_CHARACTERS = 80;
+var strict = new TextDecoder("utf-8", {
+  fatal: true,
+  ignoreBOM: true
+});
+var UNPRINTABLE = String.raw`\p{Cc}\p{Cs}\p{Bidi_Control}\u2028\u2029`;
+var ANY_UNPRINTABLE = new RegExp(`[${UNPRINTABLE}]`, "gu");
+function printable(text, kept = "") {
+  return text.replace(ANY_UNPRINTABLE, (found) => kept.includes(found) ? found : `\\u${found.charCodeAt(0).toString(16).padStart(4, "0")}`);
+}
+function excerpt(text) {
+  const at = text.lastIndexOf("@");
+  const scheme = /^\w+:\/\//.exec(text)?.[0] ?? "";
+  const hasCredentials = at >= 0 && text.lastIndexOf(":", at) >= 0;
+  const safe = hasCredentials ? `${scheme}***${text.slice(at)}` : text;
+  return printable(safe.slice(0, EXCERPT_CHARACTERS)) + (safe.length > EXCERPT_CHARACTERS ? "..." : "");
+}
+
+// core/platform/user_data.ts
+var REDACTED = "(redacted)";
+var isHidden = false;
+function withoutUserData(text) {
+  return isHidden ? text.replace(/(?<!\w)'.*'/s, REDACTED) : text;
+}
+
+// core/platform/system.ts
+var TIMER_MS_MAX = 2 ** 31 - 1;
+var systemClock = clockWith((delayMs, fire) => {
+  const timer = setTimeout(fire, Math.max(0, Math.ceil(delayMs)));
+  return () => clearTimeout(timer);
+});
+var shortLivedClock = clockWith((delayMs, fire) => {
+  const signal = AbortSignal.timeout(Math.ceil(delayMs));
+  signal.addEventListener("abort", fire);
+  return () => signal.removeEventListener("abort", fire);
+});
+function clockWith(setTimer) {
+  const after = (delayMs, fire) => {
+    if (!(delayMs > TIMER_MS_MAX)) return setTimer(delayMs, fire);
+    let cancel = setTimer(TIMER_MS_MAX, () => cancel = after(delayMs - TIMER_MS_MAX, fire));
+    return () => cancel();
+  };
+  const repeated = /* @__PURE__ */ new Set();
+  let timer;
+  const nextDueMs = (periodMs, nowMs) => (Math.round(nowMs / periodMs) + 1) * periodMs;
+  const wakeAt = (expiresAtMs) => {
+    timer?.cancel();
+    const delayMs = Math.max(0, Math.ceil(expiresAtMs - performance.now()));
+    timer = expiresAtMs === Infinity ? void 0 : {
+      expiresAtMs,
+      cancel: after(delayMs, () => tick(expiresAtMs))
+    };
+  };
+  const tick = (expiresAtMs) => {
+    const nowMs = Math.max(expiresAtMs, performance.now());
+    const due = [];
+    let firstMs = Infinity;
+    for (const each of repeated) {
+      if (each.expiresAtMs <= nowMs) {
+        due.push(each);
+        each.expiresAtMs = nextDueMs(each.periodMs, nowMs);
+      }
+      firstMs = Math.min(firstMs, each.expiresAtMs);
+    }
+    wakeAt(firstMs);
+    for (const each of due) if (repeated.has(each)) each.fire();
+  };
+  const latest = {
+    nowMs: NaN,
+    isRecent: false
+  };
+  const age = () => void (latest.isRecent = false);
+  const clock = {
+    monotonicMs: () => latest.nowMs = performance.now(),
+    recentMs() {
+      if (latest.isRecent) return latest.nowMs;
+      inMicrotask(age);
+      latest.nowMs = clock.monotonicMs();
+      latest.isRecent = true;
+      return latest.nowMs;
+    },
+    wallMs: () => Date.now(),
+    after,
+    afterTurn: (fire) => void setImmediate(fire),
+    sleep: (delayMs) => new Promise((resolve) => after(delayMs, resolve)),
+    inSlice: (fire) => slices.add(fire),
+    nextSlice: () => new Promise((resolve) => slices.add(resolve)),
+    every(periodMs, fire) {
+      const added = {
+        periodMs,
+        fire,
+        expiresAtMs: nextDueMs(periodMs, performance.now())
+      };
+      repeated.add(added);
+      if (added.expiresAtMs < (timer?.expiresAtMs ?? Infinity)) wakeAt(added.expiresAtMs);
+      return () => {
+        if (repeated.delete(added) && repeated.size === 0) wakeAt(Infinity);
+      };
+    }
+  };
+  const slices = new SliceQueue(clock);
+  return clock;
+}
+var systemRandom = {
+  number: () => Math.random(),
+  below: (bound) => Math.floor(Math.random() * bound),
+  bytes: (length) => crypto.getRandomValues(new Uint8Array(length)),
+  uuid: () => crypto.randomUUID()
+};
+function uuidV7(clock, random, leastMs = 0) {
+  const bytes = random.bytes(16);
+  let ms = Math.max(clock.wallMs(), leastMs);
+  for (let i = 5; i >= 0; i--) {
+    bytes[i] = ms % 256;
+    ms = Math.floor(ms / 256);
+  }
+  bytes[6] = 112 | bytes[6] & 15;
+  bytes[8] = 128 | bytes[8] & 63;
+  return bytes;
+}
+function environment(name) {
+  try {
+    const value = "Deno" in globalThis ? Deno.env.get(name) : globalThis.process.env[name];
+    return value?.trim() || void 0;
+  } catch (error) {
+    if (!(error instanceof Error && error.name === "InvalidData")) throw error;
+    throw new KvError("invalid", `the environment variable ${name} is not UTF-8: set it in that encoding`);
+  }
+}
+var ORDER = [
+  "debug",
+  "info",
+  "warn",
+  "error"
+];
+var writeLine = (line) => console.error(line);
+var overridingLevel;
+var logFormat = "legacy";
+var STRUCTURED_LEVELS = {
+  debug: "debug",
+  info: "notice",
+  warn: "warning",
+  error: "error"
+};
+function logLine(level, role, text) {
+  const timestamp = (/* @__PURE__ */ new Date()).toISOString();
+  const message = printable(text);
+  if (logFormat === "legacy") return `${timestamp} ${level} ${printable(role)}: ${message}`;
+  const entry = {
+    pid: globalThis.process.pid,
+    role,
+    timestamp,
+    level: STRUCTURED_LEVELS[level],
+    message
+  };
+  if (logFormat === "json") return JSON.stringify(entry);
+  const { message: _, ...plain } = entry;
+  const pairs = Object.entries(plain).map(([key, value]) => `${key}=${formatValue(value)}`);
+  return `${pairs.join(" ")} message=${JSON.stringify(message)}`;
+}
+function stderrLog(least, name) {
+  return (level, message, fields = {}) => {
+    if (ORDER.indexOf(level) < ORDER.indexOf(overridingLevel ?? least)) return;
+    const pairs = Object.entries(fields).map(([key, value]) => ` ${key}=${formatValue(value)}`).join("");
+    try {
+      writeLine(logLine(level, name, withoutUserData(message + pairs)));
+    } catch {
+    }
+  };
+}
+function formatValue(value) {
+  const text = typeof value === "string" ? value : value instanceof Error ? value.message : JSON.stringify(value);
+  return /[\s"]/.test(text ?? "") ? JSON.stringify(text) : String(text);
+}
+var FIRST_MS = 20;
+var MOST_MS = 250;
+function backoffMs(failures, random) {
+  const fullMs = Math.min(MOST_MS, FIRST_MS * 2 ** Math.min(failures - 1, 10));
+  return fullMs * (0.5 + 0.5 * random.number());
+}
+
+// core/platform/password.ts
+var DEFAULT_USER = "default";
+var NO_PASSWORD = "-";
+function passwordOfEnvironment() {
+  return environment("KV_REDIS_PASSWORD");
+}
+function tokenOfPassword(password) {
+  return password && tokenOfBinaryPassword(binaryFromText(password));
+}
+function tokenOfBinaryPassword(password) {
+  return hashOfPassword(`kv token ${password}`);
+}
+function hashOfPassword(password) {
+  return newSha256().update(password, "latin1").digest("hex");
+}
+function loginToken(name, password) {
+  return `${encoded(name)}:${encoded(password)}`;
+}
+function loaderToken(loader, own = "") {
+  return `!${loader}!${own}`;
+}
+function encoded(binary) {
+  return binary.replace(/[^\w.-]/g, (byte) => `%${byte.charCodeAt(0).toString(16).padStart(2, "0")}`);
+}
+
+// core/client/login.ts
+function credentialsOf({ user, password, token }, tls3) {
+  if (user !== void 0 && tls3 === void 0) {
+    throw invalid("the option user needs TLS, since without it this port has no users: set the option tls or KV_TLS, or give only the server's password");
+  }
+  if (password === void 0) {
+    if (user !== void 0) throw invalid("the option user needs the option password");
+    return {
+      token
+    };
+  }
+  if (token !== void 0) {
+    throw invalid("the options password and token cannot be combined: give one of them");
+  }
+  if (tls3 === void 0) return {
+    password
+  };
+  if (tls3.isServer) {
+    throw invalid("a server's certificate has all rights, whoever logs in: give tls a directory with only ca.crt, or leave user and password out");
+  }
+  return {
+    token: loginToken(binaryFromText(user ?? DEFAULT_USER), binaryFromText(password))
+  };
+}
+function invalid(message) {
+  return new KvError("invalid", message);
+}
+
+// core/client/abort.ts
+function abortedError({ reason }) {
+  return reason instanceof KvError && reason.code !== "outcome-unknown" ? reason : new KvError("unavailable", "the call was aborted");
+}
+function closedError() {
+  return new KvError("unavailable", "the client was closed");
+}
+var subscriptions = /* @__PURE__ */ new WeakMap();
+function onAbort(signal, callback) {
+  if (signal?.aborted) callback();
+  if (signal === void 0 || signal.aborted) return () => {
+  };
+  let subscription = subscriptions.get(signal);
+  if (subscription === void 0) {
+    const callbacks2 = /* @__PURE__ */ new Set();
+    subscription = {
+      callbacks: callbacks2,
+      listener: () => callbacks2.forEach((each) => each())
+    };
+    subscriptions.set(signal, subscription);
+    signal.addEventListener("abort", subscription.listener);
+  }
+  const { callbacks, listener } = subscription;
+  const own = () => callback();
+  callbacks.add(own);
+  return () => {
+    if (!callbacks.delete(own) || callbacks.size > 0) return;
+    subscriptions.delete(signal);
+    signal.removeEventListener("abort", listener);
+  };
+}
+function abortable(work, signal) {
+  return new Promise((resolve, reject) => {
+    const cancel = onAbort(signal, () => reject(abortedError(signal)));
+    work.then(resolve, reject).finally(cancel);
+  });
+}
+var Scope = class {
+  #controller = new AbortController();
+  signal = this.#controller.signal;
+  #links;
+  constructor(parent, caller) {
+    this.#links = [
+      onAbort(parent, () => this.abort(parent.reason)),
+      onAbort(caller, () => this.abort(abortedError(caller)))
+    ];
+  }
+  abort(reason) {
+    this.#controller.abort(reason);
+  }
+  /** Detaches the scope from the parent's and the caller's signals, which may live much longer. */
+  close() {
+    for (const cancel of this.#links) cancel();
+  }
+};
+function deferred() {
+  let settlers;
+  const promise = new Promise((resolve, reject) => settlers = {
+    resolve,
+    reject
+  });
+  return {
+    promise,
+    ...settlers
+  };
+}
+
 // core/platform/limits.ts
 var SINGLE_SLOT = 1;
 var MSN_MIN = 13;
@@ -270,7 +584,7 @@ function layoutSetting({ msn, hash }) {
 }
 var LEVELS_MAX = 4;
 var KEY_BYTES_MAX = 60 << 10;
-var EARLY_KEY_BYTES_MAX = 4 << 10;
+var USUAL_KEY_BYTES_MAX = 4 << 10;
 var CHANNEL_NAME_BYTES_MAX = 4 << 10;
 var TEXT_BYTES_MAX = 2 ** 29 - 24;
 var STRING_BYTES_MAX = 2 ** 29;
@@ -2306,12 +2620,14 @@ function createBaseRing() {
     versionsAbove: 0,
     maxmemory: void 0,
     following: void 0,
+    followed: void 0,
     keyspaceEvents: void 0,
     passwords: void 0,
     loginHistory: void 0,
     departed: [],
     lastMember: void 0,
     formerPrimary: void 0,
+    peakNodes: void 0,
     archiving: void 0,
     loading: void 0,
     finalExport: void 0,
@@ -2379,6 +2695,9 @@ var Ring = {
     if (message.following !== void 0) {
       Following.encode(message.following, writer.uint32(202).fork()).ldelim();
     }
+    if (message.followed !== void 0) {
+      writer.uint32(1050).string(message.followed);
+    }
     if (message.keyspaceEvents !== void 0) {
       writer.uint32(210).string(message.keyspaceEvents);
     }
@@ -2396,6 +2715,9 @@ var Ring = {
     }
     if (message.formerPrimary !== void 0) {
       writer.uint32(338).string(message.formerPrimary);
+    }
+    if (message.peakNodes !== void 0) {
+      writer.uint32(344).uint32(message.peakNodes);
     }
     if (message.archiving !== void 0) {
       Archiving.encode(message.archiving, writer.uint32(482).fork()).ldelim();
@@ -2544,6 +2866,12 @@ var Ring = {
           }
           message.following = Following.decode(reader, reader.uint32(), message.following);
           continue;
+        case 131:
+          if (tag !== 1050) {
+            break;
+          }
+          message.followed = reader.string();
+          continue;
         case 26:
           if (tag !== 210) {
             break;
@@ -2580,6 +2908,12 @@ var Ring = {
             break;
           }
           message.formerPrimary = reader.string();
+          continue;
+        case 43:
+          if (tag !== 344) {
+            break;
+          }
+          message.peakNodes = reader.uint32();
           continue;
         case 60:
           if (tag !== 482) {
@@ -2644,12 +2978,14 @@ var Ring = {
       versionsAbove: isSet(object.versionsAbove) ? globalThis.Number(object.versionsAbove) : 0,
       maxmemory: isSet(object.maxmemory) ? Maxmemory.fromJSON(object.maxmemory) : void 0,
       following: isSet(object.following) ? Following.fromJSON(object.following) : void 0,
+      followed: isSet(object.followed) ? globalThis.String(object.followed) : void 0,
       keyspaceEvents: isSet(object.keyspaceEvents) ? globalThis.String(object.keyspaceEvents) : void 0,
       passwords: isSet(object.passwords) ? Passwords.fromJSON(object.passwords) : void 0,
       loginHistory: isSet(object.loginHistory) ? LoginHistory.fromJSON(object.loginHistory) : void 0,
       departed: globalThis.Array.isArray(object?.departed) ? object.departed.map((e) => Departure.fromJSON(e)) : [],
       lastMember: isSet(object.lastMember) ? globalThis.String(object.lastMember) : void 0,
       formerPrimary: isSet(object.formerPrimary) ? globalThis.String(object.formerPrimary) : void 0,
+      peakNodes: isSet(object.peakNodes) ? globalThis.Number(object.peakNodes) : void 0,
       archiving: isSet(object.archiving) ? Archiving.fromJSON(object.archiving) : void 0,
       loading: isSet(object.loading) ? Loading.fromJSON(object.loading) : void 0,
       finalExport: isSet(object.finalExport) ? FinalExport.fromJSON(object.finalExport) : void 0,
@@ -2717,6 +3053,9 @@ var Ring = {
     if (message.following !== void 0) {
       obj.following = Following.toJSON(message.following);
     }
+    if (message.followed !== void 0) {
+      obj.followed = message.followed;
+    }
     if (message.keyspaceEvents !== void 0) {
       obj.keyspaceEvents = message.keyspaceEvents;
     }
@@ -2734,6 +3073,9 @@ var Ring = {
     }
     if (message.formerPrimary !== void 0) {
       obj.formerPrimary = message.formerPrimary;
+    }
+    if (message.peakNodes !== void 0) {
+      obj.peakNodes = Math.round(message.peakNodes);
     }
     if (message.archiving !== void 0) {
       obj.archiving = Archiving.toJSON(message.archiving);
@@ -2932,7 +3274,8 @@ function createBaseFollowing() {
   return {
     source: "",
     writer: "",
-    runner: ""
+    runner: "",
+    isPartial: void 0
   };
 }
 var Following = {
@@ -2945,6 +3288,9 @@ var Following = {
     }
     if (message.runner !== "") {
       writer.uint32(26).string(message.runner);
+    }
+    if (message.isPartial !== void 0) {
+      writer.uint32(32).bool(message.isPartial);
     }
     return writer;
   },
@@ -2973,6 +3319,12 @@ var Following = {
           }
           message.runner = reader.string();
           continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.isPartial = reader.bool();
+          continue;
       }
       reader.skip(tag);
     }
@@ -2983,7 +3335,8 @@ var Following = {
     return {
       source: isSet(object.source) ? globalThis.String(object.source) : "",
       writer: isSet(object.writer) ? globalThis.String(object.writer) : "",
-      runner: isSet(object.runner) ? globalThis.String(object.runner) : ""
+      runner: isSet(object.runner) ? globalThis.String(object.runner) : "",
+      isPartial: isSet(object.isPartial) ? globalThis.Boolean(object.isPartial) : void 0
     };
   },
   toJSON(message) {
@@ -2996,6 +3349,9 @@ var Following = {
     }
     if (message.runner !== "") {
       obj.runner = message.runner;
+    }
+    if (message.isPartial !== void 0) {
+      obj.isPartial = message.isPartial;
     }
     return obj;
   }
@@ -3283,6 +3639,8 @@ var OperationKind = /* @__PURE__ */ function(OperationKind2) {
   OperationKind2[OperationKind2["ADD_NUMBER"] = 4] = "ADD_NUMBER";
   OperationKind2[OperationKind2["TRANSACTION"] = 5] = "TRANSACTION";
   OperationKind2[OperationKind2["READ_TRANSACTION"] = 6] = "READ_TRANSACTION";
+  OperationKind2[OperationKind2["EXPIRE"] = 7] = "EXPIRE";
+  OperationKind2[OperationKind2["PUT_KEEPING_TTL"] = 8] = "PUT_KEEPING_TTL";
   return OperationKind2;
 }({});
 function createBaseErrorDetail() {
@@ -4586,7 +4944,8 @@ function createBaseListRequest() {
     keysOnly: false,
     types: void 0,
     withoutWaiters: void 0,
-    roots: void 0
+    roots: void 0,
+    reverse: void 0
   };
 }
 var ListRequest = {
@@ -4616,6 +4975,9 @@ var ListRequest = {
     }
     if (message.roots !== void 0) {
       writer.uint32(64).bool(message.roots);
+    }
+    if (message.reverse !== void 0) {
+      writer.uint32(72).bool(message.reverse);
     }
     return writer;
   },
@@ -4683,6 +5045,12 @@ var ListRequest = {
             break;
           }
           message.roots = reader.bool();
+          continue;
+        case 9:
+          if (tag !== 72) {
+            break;
+          }
+          message.reverse = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -4904,7 +5272,8 @@ function createBaseWatchRequest() {
     longValues: void 0,
     cut: void 0,
     storedDeadlines: void 0,
-    wideTags: void 0
+    wideTags: void 0,
+    resumable: void 0
   };
 }
 var WatchRequest = {
@@ -4947,6 +5316,9 @@ var WatchRequest = {
     }
     if (message.wideTags !== void 0) {
       writer.uint32(104).bool(message.wideTags);
+    }
+    if (message.resumable !== void 0) {
+      writer.uint32(112).bool(message.resumable);
     }
     return writer;
   },
@@ -5035,6 +5407,12 @@ var WatchRequest = {
             break;
           }
           message.wideTags = reader.bool();
+          continue;
+        case 14:
+          if (tag !== 112) {
+            break;
+          }
+          message.resumable = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -5185,7 +5563,8 @@ function createBaseSlotNews() {
     stretch: void 0,
     refused: void 0,
     resumption: void 0,
-    cut: void 0
+    cut: void 0,
+    isUpToDate: void 0
   };
 }
 var SlotNews = {
@@ -5207,6 +5586,9 @@ var SlotNews = {
     }
     if (message.cut !== void 0) {
       CutNote.encode(message.cut, writer.uint32(50).fork()).ldelim();
+    }
+    if (message.isUpToDate !== void 0) {
+      writer.uint32(56).bool(message.isUpToDate);
     }
     return writer;
   },
@@ -5253,6 +5635,12 @@ var SlotNews = {
             break;
           }
           message.cut = CutNote.decode(reader, reader.uint32(), message.cut);
+          continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+          message.isUpToDate = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -6163,6 +6551,7 @@ function createBaseSlotStatus() {
     lostValues: void 0,
     lacksLease: void 0,
     forceable: void 0,
+    lacksMajority: void 0,
     stalled: void 0,
     awaited: void 0
   };
@@ -6210,6 +6599,9 @@ var SlotStatus = {
     }
     if (message.forceable !== void 0) {
       NodeRef.encode(message.forceable, writer.uint32(130).fork()).ldelim();
+    }
+    if (message.lacksMajority !== void 0) {
+      writer.uint32(176).bool(message.lacksMajority);
     }
     if (message.stalled !== void 0) {
       NodeRef.encode(message.stalled, writer.uint32(138).fork()).ldelim();
@@ -6310,6 +6702,12 @@ var SlotStatus = {
           }
           message.forceable = NodeRef.decode(reader, reader.uint32(), message.forceable);
           continue;
+        case 22:
+          if (tag !== 176) {
+            break;
+          }
+          message.lacksMajority = reader.bool();
+          continue;
         case 17:
           if (tag !== 138) {
             break;
@@ -6321,6 +6719,91 @@ var SlotStatus = {
             break;
           }
           message.awaited = NodeRef.decode(reader, reader.uint32(), message.awaited);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseLogEnds() {
+  return {
+    ends: []
+  };
+}
+var LogEnds = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.ends) {
+      LogEnd.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseLogEnds();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.ends.push(LogEnd.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseLogEnd() {
+  return {
+    slot: 0,
+    lastEpoch: 0,
+    lastLsn: 0
+  };
+}
+var LogEnd = {
+  encode(message, writer = Writer.create()) {
+    if (message.slot !== 0) {
+      writer.uint32(8).uint32(message.slot);
+    }
+    if (message.lastEpoch !== 0) {
+      writer.uint32(16).uint64(message.lastEpoch);
+    }
+    if (message.lastLsn !== 0) {
+      writer.uint32(24).uint64(message.lastLsn);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseLogEnd();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.slot = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.lastEpoch = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.lastLsn = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -6655,6 +7138,8 @@ function createBaseStatusReply() {
     writer: "",
     followers: [],
     minInSync: 0,
+    isMinInSyncAuto: void 0,
+    outOfSync: void 0,
     transferBytesPerSecond: 0,
     masters: [],
     mismatches: [],
@@ -6686,7 +7171,9 @@ function createBaseStatusReply() {
     launch: void 0,
     indexes: void 0,
     tls: void 0,
-    sharedSettings: void 0
+    sharedSettings: void 0,
+    troubles: void 0,
+    leftOpen: void 0
   };
 }
 var StatusReply = {
@@ -6726,6 +7213,12 @@ var StatusReply = {
     }
     if (message.minInSync !== 0) {
       writer.uint32(96).uint32(message.minInSync);
+    }
+    if (message.isMinInSyncAuto !== void 0) {
+      writer.uint32(384).bool(message.isMinInSyncAuto);
+    }
+    if (message.outOfSync !== void 0) {
+      LogEnds.encode(message.outOfSync, writer.uint32(394).fork()).ldelim();
     }
     if (message.transferBytesPerSecond !== 0) {
       writer.uint32(104).uint64(message.transferBytesPerSecond);
@@ -6825,6 +7318,12 @@ var StatusReply = {
     if (message.sharedSettings !== void 0) {
       ServerSettings.encode(message.sharedSettings, writer.uint32(986).fork()).ldelim();
     }
+    if (message.troubles !== void 0) {
+      Troubles.encode(message.troubles, writer.uint32(1282).fork()).ldelim();
+    }
+    if (message.leftOpen !== void 0) {
+      writer.uint32(1370).string(message.leftOpen);
+    }
     return writer;
   },
   decode(input, length, into) {
@@ -6907,6 +7406,18 @@ var StatusReply = {
             break;
           }
           message.minInSync = reader.uint32();
+          continue;
+        case 48:
+          if (tag !== 384) {
+            break;
+          }
+          message.isMinInSyncAuto = reader.bool();
+          continue;
+        case 49:
+          if (tag !== 394) {
+            break;
+          }
+          message.outOfSync = LogEnds.decode(reader, reader.uint32(), message.outOfSync);
           continue;
         case 13:
           if (tag !== 104) {
@@ -7112,6 +7623,133 @@ var StatusReply = {
           }
           message.sharedSettings = ServerSettings.decode(reader, reader.uint32(), message.sharedSettings);
           continue;
+        case 160:
+          if (tag !== 1282) {
+            break;
+          }
+          message.troubles = Troubles.decode(reader, reader.uint32(), message.troubles);
+          continue;
+        case 171:
+          if (tag !== 1370) {
+            break;
+          }
+          message.leftOpen = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseTroubles() {
+  return {
+    all: []
+  };
+}
+var Troubles = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.all) {
+      TroubleStatus.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseTroubles();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.all.push(TroubleStatus.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseTroubleStatus() {
+  return {
+    name: "",
+    kind: "",
+    weight: "",
+    what: "",
+    cause: "",
+    todo: ""
+  };
+}
+var TroubleStatus = {
+  encode(message, writer = Writer.create()) {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.kind !== "") {
+      writer.uint32(18).string(message.kind);
+    }
+    if (message.weight !== "") {
+      writer.uint32(26).string(message.weight);
+    }
+    if (message.what !== "") {
+      writer.uint32(34).string(message.what);
+    }
+    if (message.cause !== "") {
+      writer.uint32(42).string(message.cause);
+    }
+    if (message.todo !== "") {
+      writer.uint32(50).string(message.todo);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseTroubleStatus();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.name = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.kind = reader.string();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.weight = reader.string();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.what = reader.string();
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+          message.cause = reader.string();
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+          message.todo = reader.string();
+          continue;
       }
       reader.skip(tag);
     }
@@ -7198,8 +7836,7 @@ function createBasePod() {
   return {
     name: "",
     namespace: "",
-    helmRelease: "",
-    revision: void 0
+    helmRelease: ""
   };
 }
 var Pod = {
@@ -7212,9 +7849,6 @@ var Pod = {
     }
     if (message.helmRelease !== "") {
       writer.uint32(26).string(message.helmRelease);
-    }
-    if (message.revision !== void 0) {
-      writer.uint32(34).string(message.revision);
     }
     return writer;
   },
@@ -7242,12 +7876,6 @@ var Pod = {
             break;
           }
           message.helmRelease = reader.string();
-          continue;
-        case 4:
-          if (tag !== 34) {
-            break;
-          }
-          message.revision = reader.string();
           continue;
       }
       reader.skip(tag);
@@ -11172,7 +11800,6 @@ function createBaseScanRequest() {
     count: 0,
     pattern: void 0,
     type: void 0,
-    flush: false,
     minBytes: void 0
   };
 }
@@ -11197,9 +11824,6 @@ var ScanRequest = {
     }
     if (message.type !== void 0) {
       writer.uint32(50).string(message.type);
-    }
-    if (message.flush !== false) {
-      writer.uint32(56).bool(message.flush);
     }
     if (message.minBytes !== void 0) {
       writer.uint32(64).uint64(message.minBytes);
@@ -11258,12 +11882,6 @@ var ScanRequest = {
             break;
           }
           message.type = reader.string();
-          continue;
-        case 7:
-          if (tag !== 56) {
-            break;
-          }
-          message.flush = reader.bool();
           continue;
         case 8:
           if (tag !== 64) {
@@ -12548,7 +13166,7 @@ var DatabasesDefinition = {
       responseStream: false,
       options: {}
     },
-    /** From level 5 on: notes the slots' positions, which Release will return. The hold goes on. */
+    /** Notes the slots' positions, which Release will return. The hold goes on. */
     noteCut: {
       name: "NoteCut",
       requestType: ReleaseRequest,
@@ -12593,7 +13211,7 @@ var DatabasesDefinition = {
       responseStream: false,
       options: {}
     },
-    /** From level 7 on: the definitions of the search indexes. Send it to the owner of the slot that has their row. */
+    /** The definitions of the search indexes. Send it to the owner of the slot that has their row. */
     indexes: {
       name: "Indexes",
       requestType: IndexesRequest,
@@ -12602,7 +13220,7 @@ var DatabasesDefinition = {
       responseStream: false,
       options: {}
     },
-    /** From level 7 on: one phase of a search, in all of these slots. It leaves out the keys that the caller may not read. */
+    /** One phase of a search, in all of these slots. It leaves out the keys that the caller may not read. */
     search: {
       name: "Search",
       requestType: SearchRequest,
@@ -12611,7 +13229,7 @@ var DatabasesDefinition = {
       responseStream: false,
       options: {}
     },
-    /** From level 8 on: one step on a cursor of FT.AGGREGATE that this node keeps for the caller. It can be repeated. */
+    /** One step on a cursor of FT.AGGREGATE that this node keeps for the caller. It can be repeated. */
     cursor: {
       name: "Cursor",
       requestType: CursorRequest,
@@ -12722,12 +13340,12 @@ var Tally = class {
     return new PartialFailure(this.applied, error, `stopped after ${verb} ${keys}${more}: ${error.message}`);
   }
 };
-async function putAll(writes) {
+async function writeAll(writes, verb) {
   const tally = new Tally();
   try {
     return await tally.add(writes);
   } catch (error) {
-    throw tally.failure(error, "writing");
+    throw tally.failure(error, verb);
   }
 }
 async function deleteAll(entries, deleteKey, clock, signal) {
@@ -12972,222 +13590,6 @@ function portBeside(redisPort, kind) {
   return port > 65535 ? port - WRAP : port;
 }
 
-// core/platform/microtask.ts
-var RESOLVED = Promise.resolve();
-function inMicrotask(work) {
-  void RESOLVED.then(work);
-}
-
-// core/platform/slice_queue.ts
-var ROUND_MS_MAX = 4;
-var ROUND_SLICES_MAX = 64;
-var POLL_MS = 1;
-var SliceQueue = class {
-  clock;
-  /** The requests, oldest first. While there are any, `#isRunning` holds. */
-  #waiting;
-  #isRunning;
-  constructor(clock) {
-    this.clock = clock;
-    this.#waiting = /* @__PURE__ */ new Set();
-    this.#isRunning = false;
-  }
-  add(fire) {
-    const request = {
-      fire
-    };
-    this.#waiting.add(request);
-    if (!this.#isRunning) this.#scheduleRound();
-    return () => void this.#waiting.delete(request);
-  }
-  /** Starts a round after the next poll, if any request is waiting at the end of this turn. */
-  #scheduleRound() {
-    this.#isRunning = true;
-    this.clock.afterTurn(() => {
-      this.#isRunning = this.#waiting.size > 0;
-      if (this.#isRunning) this.clock.after(POLL_MS, () => this.#runRound());
-    });
-  }
-  #runRound() {
-    const { clock } = this;
-    let endMs;
-    for (const request of this.#waiting.values().take(ROUND_SLICES_MAX)) {
-      clock.afterTurn(() => {
-        const nowMs = clock.monotonicMs();
-        endMs ??= nowMs + ROUND_MS_MAX;
-        if (nowMs < endMs && this.#waiting.delete(request)) request.fire();
-      });
-    }
-    this.#scheduleRound();
-  }
-};
-
-// core/platform/text.ts
-var EXCERPT_CHARACTERS = 80;
-var strict = new TextDecoder("utf-8", {
-  fatal: true,
-  ignoreBOM: true
-});
-function utf8(bytes) {
-  try {
-    return strict.decode(bytes);
-  } catch {
-    return void 0;
-  }
-}
-var UNPRINTABLE = String.raw`\p{Cc}\p{Cs}\p{Bidi_Control}\u2028\u2029`;
-var ANY_UNPRINTABLE = new RegExp(`[${UNPRINTABLE}]`, "gu");
-function printable(text, kept = "") {
-  return text.replace(ANY_UNPRINTABLE, (found) => kept.includes(found) ? found : `\\u${found.charCodeAt(0).toString(16).padStart(4, "0")}`);
-}
-function excerpt(text) {
-  const at = text.lastIndexOf("@");
-  const scheme = /^\w+:\/\//.exec(text)?.[0] ?? "";
-  const hasCredentials = at >= 0 && text.lastIndexOf(":", at) >= 0;
-  const safe = hasCredentials ? `${scheme}***${text.slice(at)}` : text;
-  return printable(safe.slice(0, EXCERPT_CHARACTERS)) + (safe.length > EXCERPT_CHARACTERS ? "..." : "");
-}
-
-// core/platform/user_data.ts
-var REDACTED = "(redacted)";
-var isHidden = false;
-function withoutUserData(text) {
-  return isHidden ? text.replace(/(?<!\w)'.*'/s, REDACTED) : text;
-}
-
-// core/platform/system.ts
-var TIMER_MS_MAX = 2 ** 31 - 1;
-var systemClock = clockWith((delayMs, fire) => {
-  const timer = setTimeout(fire, Math.max(0, Math.ceil(delayMs)));
-  return () => clearTimeout(timer);
-});
-var shortLivedClock = clockWith((delayMs, fire) => {
-  const signal = AbortSignal.timeout(Math.ceil(delayMs));
-  signal.addEventListener("abort", fire);
-  return () => signal.removeEventListener("abort", fire);
-});
-function clockWith(setTimer) {
-  const after = (delayMs, fire) => {
-    if (!(delayMs > TIMER_MS_MAX)) return setTimer(delayMs, fire);
-    let cancel = setTimer(TIMER_MS_MAX, () => cancel = after(delayMs - TIMER_MS_MAX, fire));
-    return () => cancel();
-  };
-  const repeated = /* @__PURE__ */ new Set();
-  let timer;
-  const nextDueMs = (periodMs, nowMs) => (Math.round(nowMs / periodMs) + 1) * periodMs;
-  const wakeAt = (expiresAtMs) => {
-    timer?.cancel();
-    const delayMs = Math.max(0, Math.ceil(expiresAtMs - performance.now()));
-    timer = expiresAtMs === Infinity ? void 0 : {
-      expiresAtMs,
-      cancel: after(delayMs, () => tick(expiresAtMs))
-    };
-  };
-  const tick = (expiresAtMs) => {
-    const nowMs = Math.max(expiresAtMs, performance.now());
-    const due = [];
-    let firstMs = Infinity;
-    for (const each of repeated) {
-      if (each.expiresAtMs <= nowMs) {
-        due.push(each);
-        each.expiresAtMs = nextDueMs(each.periodMs, nowMs);
-      }
-      firstMs = Math.min(firstMs, each.expiresAtMs);
-    }
-    wakeAt(firstMs);
-    for (const each of due) if (repeated.has(each)) each.fire();
-  };
-  const latest = {
-    nowMs: NaN,
-    isRecent: false
-  };
-  const age = () => void (latest.isRecent = false);
-  const clock = {
-    monotonicMs: () => latest.nowMs = performance.now(),
-    recentMs() {
-      if (latest.isRecent) return latest.nowMs;
-      inMicrotask(age);
-      latest.nowMs = clock.monotonicMs();
-      latest.isRecent = true;
-      return latest.nowMs;
-    },
-    wallMs: () => Date.now(),
-    after,
-    afterTurn: (fire) => void setImmediate(fire),
-    sleep: (delayMs) => new Promise((resolve) => after(delayMs, resolve)),
-    inSlice: (fire) => slices.add(fire),
-    nextSlice: () => new Promise((resolve) => slices.add(resolve)),
-    every(periodMs, fire) {
-      const added = {
-        periodMs,
-        fire,
-        expiresAtMs: nextDueMs(periodMs, performance.now())
-      };
-      repeated.add(added);
-      if (added.expiresAtMs < (timer?.expiresAtMs ?? Infinity)) wakeAt(added.expiresAtMs);
-      return () => {
-        if (repeated.delete(added) && repeated.size === 0) wakeAt(Infinity);
-      };
-    }
-  };
-  const slices = new SliceQueue(clock);
-  return clock;
-}
-var systemRandom = {
-  number: () => Math.random(),
-  below: (bound) => Math.floor(Math.random() * bound),
-  bytes: (length) => crypto.getRandomValues(new Uint8Array(length)),
-  uuid: () => crypto.randomUUID()
-};
-function uuidV7(clock, random, leastMs = 0) {
-  const bytes = random.bytes(16);
-  let ms = Math.max(clock.wallMs(), leastMs);
-  for (let i = 5; i >= 0; i--) {
-    bytes[i] = ms % 256;
-    ms = Math.floor(ms / 256);
-  }
-  bytes[6] = 112 | bytes[6] & 15;
-  bytes[8] = 128 | bytes[8] & 63;
-  return bytes;
-}
-function environment(name) {
-  try {
-    const value = "Deno" in globalThis ? Deno.env.get(name) : globalThis.process.env[name];
-    return value?.trim() || void 0;
-  } catch (error) {
-    if (!(error instanceof Error && error.name === "InvalidData")) throw error;
-    throw new KvError("invalid", `the environment variable ${name} is not UTF-8: set it in that encoding`);
-  }
-}
-var ORDER = [
-  "debug",
-  "info",
-  "warn",
-  "error"
-];
-var writeLine = (line) => console.error(line);
-var overridingLevel;
-function stderrLog(least, name) {
-  return (level, message, fields = {}) => {
-    if (ORDER.indexOf(level) < ORDER.indexOf(overridingLevel ?? least)) return;
-    const pairs = Object.entries(fields).map(([key, value]) => ` ${key}=${formatValue(value)}`).join("");
-    try {
-      writeLine(printable(`${(/* @__PURE__ */ new Date()).toISOString()} ${level} ${name}: ${withoutUserData(message + pairs)}`));
-    } catch {
-    }
-  };
-}
-function formatValue(value) {
-  const text = typeof value === "string" ? value : value instanceof Error ? value.message : JSON.stringify(value);
-  return /[\s"]/.test(text ?? "") ? JSON.stringify(text) : String(text);
-}
-var FIRST_MS = 20;
-var MOST_MS = 250;
-function backoffMs(failures, random) {
-  const fullMs = Math.min(MOST_MS, FIRST_MS * 2 ** Math.min(failures - 1, 10));
-  return fullMs * (0.5 + 0.5 * random.number());
-}
-
 // core/platform/address.ts
 var FORMS = 'write HOST:PORT, HOST, ":PORT" for 127.0.0.1, or "[IPv6]:PORT"';
 var DEFAULT_HOST = "127.0.0.1";
@@ -13208,9 +13610,9 @@ var TLS_SCHEMES = [
   "tls"
 ];
 function parseAddress(text, options = {}) {
-  if (text.length > ADDRESS_CHARACTERS_MAX) throw invalid(text, "is too long");
+  if (text.length > ADDRESS_CHARACTERS_MAX) throw invalid2(text, "is too long");
   const bare = withoutScheme(text.trim(), options);
-  if (bare === "") throw invalid(text, "is empty");
+  if (bare === "") throw invalid2(text, "is empty");
   if (/^\d+$/.test(bare)) return joinAddress({
     host: DEFAULT_HOST,
     port: parsePort(text, bare)
@@ -13226,20 +13628,20 @@ function withoutScheme(text, { isEncrypted }) {
     throw new KvError("invalid", "an address cannot contain a user or password: log in with KV_TLS and KV_TOKEN");
   }
   const path = text.slice(prefix.length).search(/[/?#]/);
-  if (/[/?#]/.test(bare)) throw invalid(`${text.slice(0, prefix.length + path + 1)}...`, "has a path");
+  if (/[/?#]/.test(bare)) throw invalid2(`${text.slice(0, prefix.length + path + 1)}...`, "has a path");
   if (TLS_SCHEMES.includes(scheme) && !isEncrypted) {
     const way = "name a directory of certificates (--tls or KV_TLS), or drop the scheme";
     throw new KvError("invalid", `address "${excerpt(text)}" asks for TLS, but TLS is off: ${way}`);
   }
   if (TLS_SCHEMES.includes(scheme) || PLAIN_SCHEMES.includes(scheme)) return bare;
-  throw invalid(text, `has the scheme ${scheme}://, which is not kv's`);
+  throw invalid2(text, `has the scheme ${scheme}://, which is not kv's`);
 }
 function addressEntries(text) {
   return text.split(/[\s,;]+/).filter((entry) => entry !== "");
 }
 function parseAddresses(text, options = {}) {
   const entries = addressEntries(text);
-  if (entries.length === 0) throw invalid(text, "is empty");
+  if (entries.length === 0) throw invalid2(text, "is empty");
   return [
     ...new Set(entries.map((entry) => parseAddress(entry, options)))
   ];
@@ -13254,7 +13656,7 @@ function splitAddress(address) {
 }
 function split(address, typed) {
   const colon = address.lastIndexOf(":");
-  if (colon < 0) throw invalid(typed, "has no port");
+  if (colon < 0) throw invalid2(typed, "has no port");
   return {
     host: parseHost(typed, address.slice(0, colon)),
     port: parsePort(typed, address.slice(colon + 1))
@@ -13268,28 +13670,28 @@ function parseHost(text, host) {
   if (host.startsWith("[") && host.endsWith("]")) {
     const inner = host.slice(1, -1);
     if (!/^[0-9a-fA-F:.]*:[0-9a-fA-F:.]*$/.test(inner)) {
-      throw invalid(text, "has no IPv6 address in its brackets");
+      throw invalid2(text, "has no IPv6 address in its brackets");
     }
     return inner.toLowerCase();
   }
-  if (host.includes(":")) throw invalid(text, "has more than one colon (an IPv6 address needs brackets)");
+  if (host.includes(":")) throw invalid2(text, "has more than one colon (an IPv6 address needs brackets)");
   if (/^[\d.]+$/.test(host)) {
     const parts = host.split(".");
     const good = parts.length === 4 && parts.every((part) => /^\d{1,3}$/.test(part) && Number(part) <= 255);
-    if (!good) throw invalid(text, "has an invalid IPv4 address");
+    if (!good) throw invalid2(text, "has an invalid IPv4 address");
   } else if (!/^[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_])?\.?$/.test(host)) {
-    throw invalid(text, "has an invalid host name");
+    throw invalid2(text, "has an invalid host name");
   }
   return host;
 }
 function parsePort(text, port) {
   if (port === "") return 0;
   if (!/^\d{1,5}$/.test(port) || Number(port) > 65535) {
-    throw invalid(text, "has an invalid port (ports go from 0 to 65535)");
+    throw invalid2(text, "has an invalid port (ports go from 0 to 65535)");
   }
   return Number(port);
 }
-function invalid(text, what) {
+function invalid2(text, what) {
   return new KvError("invalid", `address "${excerpt(text)}" ${what}: ${FORMS}`);
 }
 
@@ -13528,6 +13930,9 @@ function otherProtocol(address, protocol) {
     ...ports
   ].join(" or ")}`, "port");
 }
+function refusedCertificate(address, problem) {
+  return absent(address, `its certificate ${problem}`, "tls");
+}
 function absent(address, absence, mismatch) {
   const options = {
     absence,
@@ -13550,6 +13955,7 @@ function cannotHandle(from, cause) {
 var NEVER_CONNECTED = "No connection established";
 var NOTHING_LISTENS = /Last error:.*\b(connect E[A-Z]+|ENOTFOUND|EAI_AGAIN)\b/;
 var LACKS_TLS = /wrong version number/;
+var NOT_SIGNED = "its certificate is not signed by the CA in ca.crt";
 var TRY_DEFAULT = `try ${PORTS.node.number}`;
 var HTTP_PORT = `that is an HTTP port, such as the console's; ${TRY_DEFAULT}`;
 var USES_TLS = "it closes the connection because it uses TLS: set KV_TLS to your certificate directory";
@@ -13574,7 +13980,7 @@ var ABSENCES = [
   ],
   [
     /certificate/i,
-    "its certificate is not signed by the CA in ca.crt",
+    NOT_SIGNED,
     "tls"
   ],
   [
@@ -13620,7 +14026,9 @@ var NAMES = [
   "delete",
   "add",
   "transaction",
-  "transaction"
+  "transaction",
+  "expire",
+  "put"
 ];
 var OVERHEAD_BYTES = 64;
 var Operation2 = class {
@@ -13880,294 +14288,10 @@ var WriteIds = class {
 };
 
 // core/ring/features.ts
-var LEVEL = 9;
-var FEATURES = {
-  /** A ring may have `versionsAbove`, and a log may skip LSNs. */
-  lsnSkips: {
-    level: 2,
-    release: "0.2"
-  },
-  /** After a restore, a log may skip ahead by multiples of `SKIP_STEP` LSNs, not only of `SKIPPED_LSNS`. */
-  fineLsnSkips: {
-    level: 3,
-    release: "0.3"
-  },
-  /**
-   * A log may have `Many` records, which transactions and Redis commands need. An older node would acknowledge such a
-   * record and ignore it.
-   */
-  transactions: {
-    level: 3,
-    release: "0.3"
-  },
-  /** A cluster may have large values, large commands, the empty key, TTLs on hash fields, and eviction. */
-  largeValues: {
-    level: 4,
-    release: "0.4"
-  },
-  /** A slot may read another slot's committed keys without having them delegated to it (a peek). */
-  peeks: {
-    level: 4,
-    release: "0.4"
-  },
-  /** Users may have ACL rules, and nodes enforce rights without TLS too. */
-  aclRules: {
-    level: 4,
-    release: "0.4"
-  },
-  /** The ring has the passwords of `kv server`, and machines have a secret of their own. */
-  passwords: {
-    level: 5,
-    release: "0.5"
-  },
-  /** A ring remembers the `maxmemory` that kv has raised. */
-  raisedMaxmemory: {
-    level: 5,
-    release: "0.5"
-  },
-  /** The eviction policy may be `allkeys-lrm` or `volatile-lrm`. An older node would evict nothing. */
-  lrmPolicies: {
-    level: 5,
-    release: "0.5"
-  },
-  /** A node invalidates a tracked key that it has no room for, and does not break the stream. */
-  largeTracking: {
-    level: 5,
-    release: "0.5"
-  },
-  /**
-   * All owners give a backup the expiry times as they are stored, together with the readings of the slots' clocks.
-   */
-  storedTimes: {
-    level: 5,
-    release: "0.5"
-  },
-  /** Each epoch has a random ID, and a slot keeps the history of its epochs. */
-  termHistory: {
-    level: 5,
-    release: "0.5"
-  },
-  /**
-   * The owner of a single-slot cluster reports the cuts for a backup within the backup's watch, and holds off no
-   * writes for them.
-   */
-  streamCuts: {
-    level: 5,
-    release: "0.5"
-  },
-  /**
-   * A Redis stream may have producer IDs and entries that XNACK has released, and a consumer group may have an index
-   * by delivery time.
-   */
-  streamExtensions: {
-    level: 5,
-    release: "0.5"
-  },
-  /** Keys and elements may be longer than `EARLY_KEY_BYTES_MAX` and `EARLY_ELEMENT_BYTES_MAX`. */
-  longKeys: {
-    level: 5,
-    release: "0.5"
-  },
-  /** The ring may mark members as unfit. */
-  unfitMembers: {
-    level: 5,
-    release: "0.5"
-  },
-  /** The ring may have `departed` and `lastMember`. */
-  departures: {
-    level: 5,
-    release: "0.5"
-  },
-  /** Nodes can pause their search for expired keys. */
-  expiryPause: {
-    level: 5,
-    release: "0.5"
-  },
-  /** A front end may send several commands of a pipeline as one unit. */
-  bundles: {
-    level: 5,
-    release: "0.5"
-  },
-  /**
-   * A backup's cut has an extra step: all owners record their log positions before any of them takes writes again.
-   */
-  notedCuts: {
-    level: 5,
-    release: "0.5"
-  },
-  /**
-   * The ring remembers removed users and revoked passwords, and which lines it has taken from the machines'
-   * configuration files.
-   */
-  loginHistory: {
-    level: 6,
-    release: "0.6"
-  },
-  /** A backup gets the deadlines of hash fields as they are stored, too. */
-  storedDeadlines: {
-    level: 6,
-    release: "0.6"
-  },
-  /** Every node records the flushes that it runs, so they need no mark in the archive. */
-  flushRecords: {
-    level: 6,
-    release: "0.6"
-  },
-  /** The cursors of scans fit a signed 32-bit integer. */
-  shortCursors: {
-    level: 6,
-    release: "0.6"
-  },
-  /**
-   * A flush writes one row, a floor, that hides all older keys of the database, instead of deleting each key by name.
-   */
-  floors: {
-    level: 6,
-    release: "0.6"
-  },
-  /** The ring says when commands have changed logins and `maxmemory`, and what they have revoked. */
-  changeTimes: {
-    level: 7,
-    release: "0.7"
-  },
-  /** The ring may mark a member as unfit because its memory is full. */
-  fullMemoryMarks: {
-    level: 7,
-    release: "0.7"
-  },
-  /** The ring says for which data node a standby stands in. */
-  standInAddresses: {
-    level: 7,
-    release: "0.7"
-  },
-  /**
-   * An FCALL carries a stamp that identifies the version of the function libraries, and the slot's owner checks that
-   * the code is current.
-   */
-  libraryStamps: {
-    level: 7,
-    release: "0.7"
-  },
-  /** Rows may lie in the databases from 16 up, and have the types of Redis' modules, such as JSON. */
-  wideTags: {
-    level: 7,
-    release: "0.7"
-  },
-  /** Nodes keep search indexes. */
-  search: {
-    level: 7,
-    release: "0.7"
-  },
-  /** The ring records the drain of any node. Without this, a live node that is no voter drains itself. */
-  storedDrains: {
-    level: 7,
-    release: "0.7"
-  },
-  /**
-   * A front end of `kv server` adds a voucher to a client's token: a proof that its Redis port has admitted the
-   * client. So the gRPC port can refuse a token that comes without one.
-   */
-  vouchers: {
-    level: 7,
-    release: "0.7"
-  },
-  /** The ring names the former primary. */
-  formerPrimary: {
-    level: 7,
-    release: "0.7"
-  },
-  /** An export can seal the cluster. An older owner would go on taking writes. */
-  finalExport: {
-    level: 7,
-    release: "0.7"
-  },
-  /**
-   * Slots may be ranges of hash slots. Such a cluster is founded at this level or above, and older servers and
-   * clients refuse its ring.
-   */
-  shards: {
-    level: 7,
-    release: "0.7"
-  },
-  /** The ring may mark a member as unfit because of a slow CPU or a slow link. */
-  stragglerMarks: {
-    level: 8,
-    release: "0.8"
-  },
-  /** Placement evens out the replicas of nodes that share a zone. */
-  evenReplicas: {
-    level: 8,
-    release: "0.8"
-  },
-  /** The cluster may follow a Redis Cluster: all servers wait for its last writes before they end that. */
-  clusterFollowing: {
-    level: 8,
-    release: "0.8"
-  },
-  /** A field of a search index may be named like an option of the field before it. */
-  optionLikeFields: {
-    level: 8,
-    release: "0.8"
-  },
-  /** Searches have cursors, and indexes have options such as FILTER and LANGUAGE. */
-  searchOptions: {
-    level: 8,
-    release: "0.8"
-  },
-  /** A search loads the documents of its page in a round of their own. */
-  pageLoads: {
-    level: 8,
-    release: "0.8"
-  },
-  /** A front end may ask the owners for the tags of a field, for FT.TAGVALS. */
-  tagValues: {
-    level: 8,
-    release: "0.8"
-  },
-  /** The ring says whether a final export has finished. */
-  finishedExport: {
-    level: 8,
-    release: "0.8"
-  },
-  /** An export can suspend `maxmemory`. An older owner would go on evicting. */
-  maxmemorySuspension: {
-    level: 9,
-    release: "0.9"
-  },
-  /** A ring may record how far the cluster has turned TLS on. */
-  tlsStages: {
-    level: 9,
-    release: "0.9"
-  },
-  /** Followers may hold read leases. An older successor would not wait for them after a hand-over. */
-  readLeases: {
-    level: 9,
-    release: "0.9"
-  }
-};
-var ASSUME_NEWEST = {
-  level: LEVEL
-};
-function supports(ring, feature) {
-  return ring.level >= FEATURES[feature].level;
+var OLDEST_LEVEL = 9;
+function hasCoordination({ level }) {
+  return level >= 10;
 }
-var FEATURES_BY_LEVEL = Array.from({
-  length: LEVEL + 1
-}, (_, level) => {
-  const names = Object.keys(FEATURES);
-  return {
-    ...Object.fromEntries(names.map((name) => [
-      name,
-      supports({
-        level
-      }, name)
-    ]))
-  };
-});
-function featuresOf({ level }) {
-  return FEATURES_BY_LEVEL[Math.min(level, LEVEL)];
-}
-var ALL_FEATURES = featuresOf(ASSUME_NEWEST);
 
 // core/ring/ring.ts
 var STRAGGLINGS = [
@@ -14255,10 +14379,6 @@ function checkSettings({ msn, hash, levels }) {
 function shardsProblem(shards) {
   const isGood = Number.isInteger(shards) && shards >= 2 && shards <= SHARDS_MAX;
   return isGood ? void 0 : `is not an integer from 2 to ${SHARDS_MAX}`;
-}
-function upgradeFirst() {
-  const message = "transactions and Redis commands need every server to run this version: finish the upgrade (see kv status)";
-  return new KvError("refused", message);
 }
 
 // core/client/owners.ts
@@ -14437,14 +14557,8 @@ function spaceWithNumber(number) {
 // core/client/databases.ts
 var EMPTY = new Uint8Array(0);
 var LIMIT = 1e3;
-async function ringWithDatabases(context) {
-  const ring = await waitForRing(context);
-  if (supports(ring, "transactions")) return ring;
-  const way = "finish the upgrade (see kv status)";
-  throw new KvError("refused", `types and databases need every server to run this version: ${way}`);
-}
 async function scan(context, request) {
-  await ringWithDatabases(context);
+  await waitForRing(context);
   return await askFirstOwner(context, databases.scan, (slots) => ({
     ...request,
     slots
@@ -14456,7 +14570,7 @@ async function sizes(context, query) {
     ...query,
     slots
   });
-  await atEveryOwner(await ringWithDatabases(context), async (cursor2) => {
+  await atEveryOwner(await waitForRing(context), async (cursor2) => {
     const reply = await askFirstOwner(context, databases.sizes, request, cursor2.slots);
     cursor2.slots = cursor2.slots.slice(reply.slotsDone);
     for (const [i, keys] of reply.keys.entries()) {
@@ -14478,7 +14592,6 @@ async function sizes(context, query) {
 async function usage(context, withRunningTimes) {
   const deadlineMs = deadlineOf(context);
   const ring = await waitForRing(context);
-  if (!supports(ring, "largeValues")) return [];
   const request = () => ({
     withRunningTimes
   });
@@ -14490,7 +14603,6 @@ async function usage(context, withRunningTimes) {
 async function killScripts(context) {
   const deadlineMs = deadlineOf(context);
   const ring = await waitForRing(context);
-  if (!supports(ring, "largeValues")) return 0;
   const { parts, failure } = await askOwners(context, databases.killScripts, () => ({}), [
     ...ring.slots.keys()
   ], deadlineMs);
@@ -14501,7 +14613,6 @@ async function killScripts(context) {
 async function pauseExpiry(context, durationMs) {
   const deadlineMs = deadlineOf(context);
   const ring = await waitForRing(context);
-  if (!supports(ring, "expiryPause")) return;
   const all = [
     ...ring.slots.keys()
   ];
@@ -14517,7 +14628,7 @@ async function browse(context, db, prefix, options) {
   }
   const deadlineMs = deadlineOf(context);
   const slots = [
-    ...(await ringWithDatabases(context)).slots.keys()
+    ...(await waitForRing(context)).slots.keys()
   ];
   const separators = Buffer.from(options.separators ?? "");
   const query = {
@@ -14556,7 +14667,7 @@ async function browse(context, db, prefix, options) {
 }
 async function describe(context, db, key, { value = false, knownVersion = 0 }) {
   const deadlineMs = deadlineOf(context);
-  const slot = slotOfBytes((await ringWithDatabases(context)).settings, key);
+  const slot = slotOfBytes((await waitForRing(context)).settings, key);
   const request = () => ({
     db,
     key,
@@ -14670,13 +14781,6 @@ var NodeStream = class {
     const outgoing = this.ports.transport.stream(this.node.address, this.method, {
       message: (message) => void (isCurrent() && this.#receive(message)),
       drained: () => void (isCurrent() && this.#drained()),
-      // Nodes of older releases do not begin with their ID, so a ping checks it.
-      fellBack: async () => {
-        const fault = await this.#ping();
-        if (!isCurrent() || this.isOpen) return;
-        if (fault === void 0) this.#opened(void 0);
-        else this.#failed(fault);
-      },
       closed: (error) => void (isCurrent() && this.#failed(error ?? new Error("it closed the connection")))
     });
     if (isCurrent()) this.#outgoing = outgoing;
@@ -15239,6 +15343,12 @@ async function fill(context, saved) {
   });
 }
 
+// core/client/level.ts
+function checkLevel(ring, what) {
+  if (hasCoordination(ring)) return;
+  throw new KvError("refused", `${what} needs kv 0.10 on all servers, and the ring is at level ${ring.level}: finish the upgrade. Nothing was done`);
+}
+
 // core/client/listing.ts
 var UINT32_MAX2 = 2 ** 32 - 1;
 async function* list(context, range, settings, signal) {
@@ -15266,13 +15376,16 @@ async function* list(context, range, settings, signal) {
 async function* mergedPages(context, range, settings) {
   let deadlineMs = deadlineOf(context);
   const ring = await waitForRing(context);
+  const { reverse = false } = settings;
+  if (reverse) checkLevel(ring, "a list in reverse");
+  const order = (a, b) => reverse ? Buffer.compare(b, a) : Buffer.compare(a, b);
   let cursors = [
     {
       slots: settings.slots ?? [
         ...ring.slots.keys()
       ],
       entries: [],
-      next: range.from
+      next: reverse ? range.until : range.from
     }
   ];
   let failure;
@@ -15281,7 +15394,7 @@ async function* mergedPages(context, range, settings) {
     const drained = cursors.filter((each) => !filled.includes(each));
     const share = Math.ceil(1.5 * left / Math.max(ring.nodes.length, 1)) + 2;
     const query = {
-      until: range.until,
+      ...range,
       limit: share > UINT32_MAX2 ? 0 : share,
       keysOnly: settings.keysOnly,
       ...settings.collections ? {
@@ -15289,6 +15402,9 @@ async function* mergedPages(context, range, settings) {
       } : {},
       ...settings.roots ? {
         roots: true
+      } : {},
+      ...reverse ? {
+        reverse
       } : {}
     };
     const pages = await Promise.all(drained.map((cursor2) => nextPages(context, cursor2, query, deadlineMs)));
@@ -15298,24 +15414,29 @@ async function* mergedPages(context, range, settings) {
       ...filled,
       ...pages.flatMap((page) => page.cursors)
     ];
-    const [end2] = cursors.flatMap(({ next }) => next ?? []).sort(Buffer.compare);
-    const isReady = ({ entry: { key } }) => end2 === void 0 || Buffer.compare(key, end2) < 0;
+    const [end2] = cursors.flatMap(({ next }) => next ?? []).sort(order);
+    const isReady = ({ entry: { key } }) => end2 === void 0 || (reverse ? Buffer.compare(key, end2) >= 0 : Buffer.compare(key, end2) < 0);
     const ready = cursors.flatMap(({ entries }) => entries.filter(isReady)).filter(({ entry: { key } }) => !settings.hides?.(key));
     cursors = cursors.map((each) => ({
       ...each,
       entries: each.entries.filter((entry) => !isReady(entry))
     }));
-    yield ready.sort((a, b) => Buffer.compare(a.entry.key, b.entry.key)).slice(0, left);
+    yield ready.sort((a, b) => order(a.entry.key, b.entry.key)).slice(0, left);
     left -= ready.length;
     if (end2 === void 0) break;
   }
   if (failure !== void 0) throw failure;
 }
 async function nextPages(context, { slots, next }, query, deadlineMs) {
-  const from = known(next, "where the next page begins");
+  const bound = known(next, "where the next page begins");
+  const rest = query.reverse ? {
+    until: bound
+  } : {
+    from: bound
+  };
   const request = (slots2) => ({
     ...query,
-    from,
+    ...rest,
     slots: slots2
   });
   const { parts, failure } = await askOwners(context, kv.list, request, slots, deadlineMs);
@@ -15366,6 +15487,34 @@ async function count(context, range) {
   ], deadlineMs);
   if (failure !== void 0) throw failure;
   return parts.reduce((sum, { reply }) => sum + reply.keys, 0);
+}
+
+// core/client/lock/content.ts
+var TOKEN_DIGITS = String(Number.MAX_SAFE_INTEGER).length;
+var HEADER = /^leader (\S+) (\d+)\n/;
+var HEADER_BYTES_MAX = 100;
+function contentOf({ holder, value }, token) {
+  if (value === void 0) return holder;
+  const header = `leader ${holder} ${String(token).padStart(TOKEN_DIGITS, "0")}
+`;
+  return Buffer.concat([
+    bytesFromText(header),
+    value
+  ]);
+}
+function holderOf(content) {
+  return headerOf(content)?.[1] ?? readBinary(content);
+}
+function leaderIn({ value, version }) {
+  const header = headerOf(value);
+  if (header === null) return void 0;
+  return {
+    token: Number(header[2]) || version,
+    value: value.subarray(header[0].length)
+  };
+}
+function headerOf(content) {
+  return HEADER.exec(readBinary(content, 0, Math.min(content.length, HEADER_BYTES_MAX)));
 }
 
 // core/client/lock/held.ts
@@ -15439,7 +15588,7 @@ var HeldLock = class {
   }
   async #renew() {
     const { clock, store } = this.context;
-    const { name, holder, ttlMs } = this.claim;
+    const { name, ttlMs } = this.claim;
     const { signal } = this.#ended;
     const startMs = clock.monotonicMs();
     const options = {
@@ -15449,7 +15598,7 @@ var HeldLock = class {
       signal
     };
     try {
-      const result = await store.put(name, holder, options);
+      const result = await store.put(name, contentOf(this.claim, this.token), options);
       const isRenewed = result.outcome !== "condition-failed";
       const version = isRenewed ? result.version : await ownVersion(this.context, this.claim, result);
       if (signal.aborted) return;
@@ -15494,7 +15643,7 @@ async function ownVersion({ store }, { name, holder, timeoutMs }, { version, pre
   const current = present ?? await store.get(name, {
     timeoutMs
   });
-  return current !== void 0 && readBinary(current.value) === holder ? current.version : void 0;
+  return current !== void 0 && holderOf(current.value) === holder ? current.version : void 0;
 }
 
 // core/ring/tickets.ts
@@ -15619,10 +15768,11 @@ var Locks = class {
   }
   /** Waits for the lock `name`, and resolves once this client holds it. */
   async acquire(name, options) {
-    const { ttlMs = DEFAULT_TTL_MS, waitMs = Infinity, timeoutMs, signal, onBackgroundWork } = options;
+    const { ttlMs = DEFAULT_TTL_MS, waitMs = Infinity, timeoutMs, signal, onBackgroundWork, value } = options;
     const claim = {
       name,
       holder: this.context.random.uuid(),
+      value,
       ttlMs,
       timeoutMs
     };
@@ -15678,7 +15828,7 @@ var Waiter = class {
     this.#ticket = new Ticket(context, claim);
     this.#call = new Scope(context.closing, signal);
     this.#waiting = new Scope(this.#call.signal);
-    this.#canQueue = bytesFromText(claim.name).length + TICKET_EXTRA_BYTES <= EARLY_KEY_BYTES_MAX;
+    this.#canQueue = bytesFromText(claim.name).length + TICKET_EXTRA_BYTES <= USUAL_KEY_BYTES_MAX;
   }
   /** Waits for the lock, and takes it. `local` has this client's waiters for the same lock, this one included. */
   async run(local) {
@@ -15754,7 +15904,7 @@ var Waiter = class {
   }
   async #take() {
     const { claim, context } = this;
-    const { name, holder, ttlMs, timeoutMs } = claim;
+    const { name, ttlMs, timeoutMs } = claim;
     const options = {
       ifAbsent: true,
       ttlMs,
@@ -15763,7 +15913,7 @@ var Waiter = class {
     };
     const startMs = context.clock.monotonicMs();
     try {
-      const { outcome, version } = await context.store.put(name, holder, options);
+      const { outcome, version } = await context.store.put(name, contentOf(claim, 0), options);
       if (outcome === "condition-failed") return void 0;
       return new HeldLock(context, claim, version, startMs, this.finished);
     } catch (error) {
@@ -15795,6 +15945,22 @@ var Waiter = class {
   }
 };
 
+// core/ring/login_history.ts
+var EMPTY2 = {
+  users: [],
+  revoked: [],
+  isPartial: false,
+  isRestored: false,
+  version: 0
+};
+var UNKNOWN_HISTORY = {
+  ...EMPTY2,
+  isPartial: true
+};
+
+// core/ring/old_levels.ts
+var FULL_STOP_ADVICE = "Stop all servers, and start the new ones on the same data";
+
 // core/ring/document.ts
 function refuse(what) {
   throw new KvError("invalid", `ring: ${what}`);
@@ -15803,7 +15969,7 @@ var RING_REQUEST = {
   knowsShards: true
 };
 function ringFromMessage(message) {
-  const { settings, forced, departed, lastMember, formerPrimary, users, passwords, loginHistory, versionsAbove, archiving, finalExport, loading, maxmemory, maxmemorySuspendedAtMs, following, keyspaceEvents, databases: databases2, tls: tls2, replicas: _, ...others } = message;
+  const { settings, forced, departed, peakNodes, lastMember, formerPrimary, users, passwords, loginHistory, versionsAbove, archiving, finalExport, loading, maxmemory, maxmemorySuspendedAtMs, following, followed, keyspaceEvents, databases: databases2, tls: tls3, replicas: _, ...others } = message;
   if (settings === void 0) return refuse("settings are missing");
   checkSettings(settings);
   const nodes = message.nodes.map(({ ref, address, label, leaving, standIn, standsInFor, zone, unfit }, i) => {
@@ -15838,7 +16004,6 @@ function ringFromMessage(message) {
   });
   const ring = {
     ...others,
-    level: others.level || 1,
     settings,
     nodes,
     standbys,
@@ -15850,6 +16015,9 @@ function ringFromMessage(message) {
     ...departed.length > 0 ? {
       departed
     } : {},
+    ...peakNodes !== void 0 && {
+      peakNodes
+    },
     ...lastMember !== void 0 && {
       lastMember
     },
@@ -15886,14 +16054,17 @@ function ringFromMessage(message) {
     ...following && {
       following
     },
+    ...followed !== void 0 && {
+      followed
+    },
     ...keyspaceEvents !== void 0 && {
       keyspaceEvents
     },
     ...databases2 !== void 0 && {
       databases: databases2
     },
-    ...tls2 && {
-      tls: tls2
+    ...tls3 && {
+      tls: tls3
     }
   };
   checkRing(ring);
@@ -15942,7 +16113,7 @@ function expandRuns(runs, msn, make) {
 function checkRing(ring) {
   checkSettings(ring.settings);
   checkCount(ring.version, 1, "version");
-  checkCount(ring.level, ring.settings.hash === "crc16" ? FEATURES.shards.level : 1, "level");
+  checkCount(ring.level, OLDEST_LEVEL, "level");
   checkCount(ring.versionsAbove ?? 0, 0, "versionsAbove");
   for (const name of [
     "clusterId",
@@ -15954,6 +16125,7 @@ function checkRing(ring) {
   checkNodes(ring.nodes, ring.settings.msn);
   checkStandbys(ring);
   checkCount(ring.copies, 1, "copies");
+  checkCount(ring.peakNodes ?? 1, 1, "peakNodes");
   checkCount(ring.promiseMs, PROMISE_MS_MIN, "promiseMs");
   checkAssigned(ring);
   if (ring.slots.length !== ring.settings.msn) {
@@ -16426,9 +16598,10 @@ var RingSource = class {
   }
   #offer(message, from) {
     if (this.#closed || message.version === 0) return;
-    if (message.copies === 0) {
-      const advice = "upgrade the servers first, or use the client of their version";
-      throw new KvError("refused", `${from} runs an older version of kv than this client supports: ${advice}`);
+    if (message.level < OLDEST_LEVEL) {
+      const problem = `${from} belongs to a cluster that is too old for this client`;
+      const levels = `its ring has level ${message.level}, and the client needs ${OLDEST_LEVEL}`;
+      throw new KvError("refused", `${problem}: ${levels}. ${FULL_STOP_ADVICE}`);
     }
     const before = this.#current;
     const mayChange = before === void 0 || isBlank(before) && this.options.masters.includes(from);
@@ -16617,7 +16790,6 @@ var TIMEOUT_FACTOR = 6;
 var CURSOR_ATTEMPTS = 3;
 async function indexes(context, key) {
   const ring = await waitForRing(context);
-  if (!supports(ring, "search")) return new Uint8Array(0);
   const slot = slotOfKey(ring.settings, key);
   return (await askFirstOwner(context, databases.indexes, () => ({}), [
     slot
@@ -16771,7 +16943,6 @@ var SPREAD_POLL_MS = 10;
 var RECOVER_TIMEOUT_MS = 6e4;
 var ARCHIVE_TIMEOUT_MS = 6e4;
 var FLUSH_CUT_MS = 2e3;
-var FLUSH_NAME_MS = 500;
 var ROTATION_TIMEOUT_MS = 12e4;
 var Servers = class {
   options;
@@ -16834,14 +17005,10 @@ var Servers = class {
     };
   }
   async latestRing() {
-    const message = await this.#masters.request(admin.confirmRing, {}, "read").catch((error) => {
-      if (!(error instanceof KvError) || error.code !== "refused") throw error;
-      return this.#masters.request(routing.getRing, RING_REQUEST, "read");
-    });
-    return ringFromMessage(message);
+    return ringFromMessage(await this.#masters.request(admin.confirmRing, {}, "read"));
   }
   async drain(node) {
-    if (!await this.#drainsItself(node)) await this.#masters.request(admin.drain, {
+    await this.#masters.request(admin.drain, {
       node
     }, "repeatable");
   }
@@ -16849,23 +17016,6 @@ var Servers = class {
     return ringFromMessage(await this.#masters.request(admin.undoDrain, {
       node
     }, "once"));
-  }
-  /**
-   * Asks the node itself to drain where that is necessary, and returns whether it did. While servers of release 0.6 may
-   * run, a live node must be asked directly, unless it is a voter of ZooKeeper.
-   */
-  async #drainsItself(node) {
-    const ring = await this.source.wait(this.timeoutMs);
-    if (supports(ring, "storedDrains")) return false;
-    if (addressOf(ring, node) === void 0 && ring.departed?.some(({ id }) => id === node.id)) return false;
-    const address = await this.#addressOf(node);
-    const answer = await this.#call(address, routing.status, {}).catch((error) => error);
-    if (answer instanceof UnreachableError) return false;
-    if ("machine" in answer && answer.machine !== void 0 && supports(ring, "departures")) return false;
-    await this.#change(address, admin.drain, {
-      node
-    });
-    return true;
   }
   async switchPrimary(node) {
     return ringFromMessage(await this.#masters.request(admin.switchPrimary, {
@@ -16953,17 +17103,8 @@ var Servers = class {
     const reply = await this.#masters.request(admin.archive, {
       name: "",
       ...request
-    }, "steps", timeoutMs).catch((error) => this.#unlessArchived(error));
-    return reply?.url ? reply : void 0;
-  }
-  /**
-   * Rethrows the error of an archive request, unless the master is too old to know the call. Such a cluster cannot have
-   * an archive.
-   */
-  #unlessArchived(error) {
-    const isUnknownCall = error instanceof KvError && error.code === "refused";
-    if (!isUnknownCall || supports(this.source.current, "termHistory")) throw error;
-    return void 0;
+    }, "steps", timeoutMs);
+    return reply.url ? reply : void 0;
   }
   async markBeforeFlush() {
     const { transport } = this.options;
@@ -16973,9 +17114,6 @@ var Servers = class {
       const cut = await transport.call(ring.writer, admin.markFlush, {}, FLUSH_CUT_MS);
       if (cut.isOff) return;
       if (cut.id === void 0) raise("unavailable", "the archiver has not cut the moment in time");
-      if (supports(ring, "flushRecords")) return;
-      const named = await transport.call(ring.writer, admin.markFlush, cut, FLUSH_NAME_MS);
-      if (named.id === void 0) raise("unavailable", "the archiver was interrupted");
     } catch (error) {
       this.options.log("warn", "a flush gets no moment of its own in the archive", {
         error: messageOf(error)
@@ -17106,9 +17244,11 @@ async function findCut({ clock, random, transport }, ring, holdMs, isPatient) {
     const reply = await transport.call(address, databases.release, {
       id
     }, timeoutMs);
-    const skewMs = skewOf(reply.wallMs ?? askedMs, askedMs, clock.wallMs());
+    const { wallMs } = reply;
+    if (wallMs === void 0) throw new KvError("internal", `${address} has not told the time of the cut`);
+    const skewMs = skewOf(wallMs, askedMs, clock.wallMs());
     if (slots.includes(0)) time = {
-      atMs: reply.wallMs ?? askedMs,
+      atMs: wallMs,
       skewMs
     };
     for (const [i, slot] of slots.entries()) {
@@ -17117,20 +17257,21 @@ async function findCut({ clock, random, transport }, ring, holdMs, isPatient) {
           slot
         });
       }
+      const atCut = reply.slots[i];
       positions[slot] = {
         lsn: reply.lsns[i],
-        term: reply.slots[i]?.term
+        term: atCut.term
       };
-      seals.add(reply.slots[i]?.seal);
-      keys += reply.slots[i]?.keys ?? 0;
-      aheadMs[slot] = skewMs + (reply.offsetsMs[i] ?? 0);
+      seals.add(atCut.seal);
+      keys += atCut.keys;
+      aheadMs[slot] = skewMs + reply.offsetsMs[i];
     }
   };
   try {
     await Promise.all([
       ...nodes
     ].map(hold));
-    if (nodes.size > 1 && supports(ring, "notedCuts")) await Promise.all([
+    if (nodes.size > 1) await Promise.all([
       ...nodes.keys()
     ].map(note));
   } catch (error) {
@@ -17160,14 +17301,15 @@ function skewOf(nodeMs, askedMs, repliedMs) {
 }
 
 // core/client/snapshot/mirror.ts
-var EMPTY2 = new Uint8Array(0);
+var EMPTY3 = new Uint8Array(0);
 var ALL_ROWS = {
-  ...rangeOf(EMPTY2),
+  ...rangeOf(EMPTY3),
   anyOrder: true,
   rows: true,
   pages: true,
   longValues: true,
-  wideTags: true
+  wideTags: true,
+  storedDeadlines: true
 };
 var LISTINGS_MAX = 30;
 var ForkedHistory = class extends KvError {
@@ -17183,8 +17325,8 @@ var Mirror = class {
   #slots;
   #feeds;
   /**
-   * The rows and changes that have arrived while delivery to the sink is paused (frozen) for a cut, with the times of
-   * their arrival. It is undefined while delivery runs.
+   * The rows and changes that have arrived while delivery to the sink is paused (frozen) for a cut. It is undefined
+   * while delivery runs.
    */
   #backlog;
   /** The term of each slot at the moment when delivery to the sink was paused for a cut. */
@@ -17199,16 +17341,6 @@ var Mirror = class {
    */
   #wanted;
   #heardMs;
-  /**
-   * Whether all owners send a row's absolute expiry time, by its slot's clock. Otherwise some send only the remaining
-   * TTL, which counts from its arrival, so that a stall lengthens it.
-   */
-  #hasStoredTimes;
-  /**
-   * Whether all open streams, and the backlog, carry the deadlines of hash fields as they are stored, by the slot's
-   * clock.
-   */
-  #hasStoredDeadlines;
   constructor(context, sink, ring) {
     this.context = context;
     this.sink = sink;
@@ -17217,8 +17349,6 @@ var Mirror = class {
     this.#unconfirmed = /* @__PURE__ */ new Set();
     this.#isSameEpoch = false;
     this.#heardMs = -Infinity;
-    this.#hasStoredDeadlines = false;
-    this.#hasStoredTimes = supports(ring, "storedTimes");
     const from = sink.continuity?.from;
     if (from !== void 0 && from.length !== ring.slots.length) throw new ForkedHistory(0);
     this.#slots = ring.slots.map((_, slot) => mirroredSlot(slot, from?.[slot]));
@@ -17234,7 +17364,6 @@ var Mirror = class {
     signal.throwIfAborted();
     if (source.replacement !== void 0) throw source.replacement;
     if (this.#failure !== void 0) throw this.#failure;
-    this.#followLevel(source.current);
     this.#subscribe(source.current);
     if (this.sink.hasRoom?.() === false) return this.#waitForSink();
     for (const feed of this.#feeds.values()) this.#acknowledge(feed);
@@ -17244,15 +17373,6 @@ var Mirror = class {
         slot
       });
     }
-  }
-  /**
-   * Reopens the owners' streams once the ring's level lets them send the expiry times of hash fields as stored, by the
-   * slot's clock. An archive's snapshot outlasts an upgrade, but a stream keeps the form of times that it began with.
-   */
-  #followLevel(ring) {
-    if (this.#hasStoredDeadlines || !supports(ring, "storedDeadlines") || this.#backlog !== void 0) return;
-    this.#hasStoredDeadlines = true;
-    for (const { slot } of this.#slots) this.reconnect(slot);
   }
   /**
    * Restarts the mirror's timeouts for silent owners while the sink can take no more rows. The owners then stop sending
@@ -17322,28 +17442,27 @@ var Mirror = class {
   thaw() {
     const backlog = this.#backlog ?? [];
     this.#backlog = void 0;
-    for (const { slot, news, atMs } of backlog) this.#apply(slot, news, atMs);
+    for (const { slot, news } of backlog) this.#apply(slot, news);
   }
   /** Gives the sink the waiting changes up to the cut. Delivery stays paused, so the changes beyond the cut wait on. */
   stopAt({ positions, aheadMs }) {
-    this.#backlog = this.#backlog.map(({ slot, news, atMs }) => {
+    this.#backlog = this.#backlog.map(({ slot, news }) => {
       const { lsn } = positions[slot];
-      this.#apply(slot, news, atMs, lsn);
+      this.#apply(slot, news, lsn);
       const changes = news.changes.filter(({ version }) => version > lsn);
       return {
         slot,
         news: {
           ...news,
           changes
-        },
-        atMs
+        }
       };
     });
     for (const each of this.#slots) {
       each.listings = 0;
       if (this.sink.continuity !== void 0) each.cutLsn = positions[each.slot].lsn;
     }
-    if (this.#hasStoredTimes) this.sink.setClocks(aheadMs);
+    this.sink.setClocks(aheadMs);
   }
   /** Replaces the stream of this slot, which may have broken in silence. */
   reconnect(slot) {
@@ -17398,7 +17517,7 @@ var Mirror = class {
     const place = {
       slot,
       lsn,
-      below: cursor2 === void 0 ? EMPTY2 : ALL_ROWS.from,
+      below: cursor2 === void 0 ? EMPTY3 : ALL_ROWS.from,
       cursor: cursor2,
       asking: ++each.asking,
       term: lsn > 0 ? each.term : void 0,
@@ -17407,10 +17526,8 @@ var Mirror = class {
     const wanted = this.cut === void 0 ? this.#wanted : void 0;
     if (wanted !== void 0) wanted.askedMs = clock.wallMs();
     this.#heardMs = clock.monotonicMs();
-    const storedDeadlines = this.#hasStoredDeadlines;
     stream.send({
       ...ALL_ROWS,
-      storedDeadlines,
       places: [
         place
       ],
@@ -17471,7 +17588,7 @@ var Mirror = class {
     });
   }
   #take(each, news) {
-    const { clock, source } = this.context;
+    const { source } = this.context;
     const { slot } = each;
     const { place, refused, stretch, resumption, cut } = news;
     if (refused !== void 0) return this.#interrupt(each, errorFromDetail(refused));
@@ -17485,11 +17602,10 @@ var Mirror = class {
         slot
       });
     }
-    if (this.#backlog === void 0) this.#apply(slot, news, clock.wallMs());
+    if (this.#backlog === void 0) this.#apply(slot, news);
     else this.#backlog.push({
       slot,
-      news,
-      atMs: clock.wallMs()
+      news
     });
     each.lsn = place.lsn;
     each.term = place.term;
@@ -17533,12 +17649,12 @@ var Mirror = class {
     this.freeze();
     this.stopAt(wanted.cut);
   }
-  #apply(slot, news, atMs, throughLsn = Infinity) {
+  #apply(slot, news, throughLsn = Infinity) {
     const { sink } = this;
     const put = (entry) => {
       if (entry.space === void 0 && isTicket(entry.key)) return;
       if (entry.isKept) sink.continuity.keep(slot, spaceOf(entry), entry.key, entry.version);
-      else sink.put(slot, this.#rowOf(entry, atMs));
+      else sink.put(slot, rowOf(entry));
     };
     for (const change of news.changes) {
       if (change.version > throughLsn) break;
@@ -17548,23 +17664,23 @@ var Mirror = class {
     if (isFirst(news)) sink.clear(slot);
     news.stretch?.entries.forEach(put);
   }
-  #rowOf(entry, atMs) {
-    const { key, value, version, type, ttlMs, expiresAtMs } = entry;
-    const expiresMs = ttlMs === 0 ? void 0 : this.#hasStoredTimes ? known(expiresAtMs, "an expiry time") : atMs + ttlMs;
-    const row = {
-      space: spaceOf(entry),
-      key,
-      value,
-      version,
-      type,
-      expiresMs
-    };
-    return type === "hash" && this.#hasStoredDeadlines ? {
-      ...row,
-      hasStoredDeadlines: true
-    } : row;
-  }
 };
+function rowOf(entry) {
+  const { key, value, version, type, ttlMs, expiresAtMs } = entry;
+  const expiresMs = ttlMs === 0 ? void 0 : known(expiresAtMs, "an expiry time");
+  const row = {
+    space: spaceOf(entry),
+    key,
+    value,
+    version,
+    type,
+    expiresMs
+  };
+  return type === "hash" ? {
+    ...row,
+    hasStoredDeadlines: true
+  } : row;
+}
 function spaceOf({ space }) {
   return spaceWithNumber(space ?? 0);
 }
@@ -17589,6 +17705,59 @@ function isFirst({ stretch }) {
   return stretch !== void 0 && readBinary(stretch.from) === readBinary(ALL_ROWS.from);
 }
 
+// core/platform/quantities.ts
+var SECOND = 1e3;
+var MINUTE = 60 * SECOND;
+var HOUR = 60 * MINUTE;
+var DAY = 24 * HOUR;
+var DURATION_UNITS = [
+  [
+    /^(ms|msecs?|millis|milliseconds?)$/i,
+    1
+  ],
+  [
+    /^(s|secs?|seconds?)$/i,
+    SECOND
+  ],
+  // A capital M alone is left out: it may mean months.
+  [
+    /^m$/,
+    MINUTE
+  ],
+  [
+    /^(mins?|minutes?)$/i,
+    MINUTE
+  ],
+  [
+    /^(h|hrs?|hours?)$/i,
+    HOUR
+  ],
+  [
+    /^(d|days?)$/i,
+    DAY
+  ],
+  [
+    /^(w|weeks?)$/i,
+    7 * DAY
+  ],
+  [
+    /^(y|years?)$/i,
+    365 * DAY
+  ]
+];
+
+// core/ring/following.ts
+function partialCopyFault(ring) {
+  if (!ring?.following?.isPartial) return void 0;
+  return new KvError("refused", partialCopyText(ring.following.source), {
+    reason: "loading"
+  });
+}
+function checkWholeCopy(ring) {
+  const fault = partialCopyFault(ring);
+  if (fault !== void 0) throw fault;
+}
+
 // core/client/snapshot.ts
 var CHECK_PERIOD_MS = 50;
 var HOLDS_MS = [
@@ -17609,19 +17778,17 @@ async function takeSnapshot(context, sink) {
   const { signal, source, timeoutMs } = context;
   const ring = await abortable(source.wait(timeoutMs), signal);
   const mirror = new Mirror(context, sink, ring);
-  const reachCut = ring.slots.length === 1 && supports(ring, "streamCuts") ? cutInStream : cutByHolds;
+  const reachCut = ring.slots.length === 1 ? cutInStream : cutByHolds;
   const needs = {
     leastMs: 0
   };
+  const checkCopy = () => sink.takesPartialCopy || checkWholeCopy(source.current);
   try {
     for (; ; ) {
+      checkCopy();
       const cut = await reachCut(context, mirror, needs);
-      if (cut === void 0 || sink.atCut === void 0) return {
-        isOfOneMoment: cut !== void 0
-      };
-      if (!await followUntil(context, mirror, sink.atCut(cut))) return {
-        isOfOneMoment: true
-      };
+      checkCopy();
+      if (sink.atCut === void 0 || !await followUntil(context, mirror, sink.atCut(cut))) return;
     }
   } finally {
     mirror.close();
@@ -17657,7 +17824,6 @@ async function cutByHolds(context, mirror, needs) {
     for (mirror.check(); !mirror.isComplete || clock.monotonicMs() < notBeforeMs; mirror.check()) {
       await pause(context, CHECK_PERIOD_MS);
     }
-    if (!supports(source.current, "transactions")) return void 0;
     const startMs = clock.monotonicMs();
     firstMs ??= startMs;
     const holdMs = Math.max(needs.leastMs, HOLDS_MS[Math.min(attempt, HOLDS_MS.length - 1)]);
@@ -17975,6 +18141,50 @@ function versionedOf({ found, value, version, ttlMs }) {
   };
 }
 
+// core/client/watch_cursor.ts
+var FORMAT = "kv1.";
+function cursorToText(cursor2, covered) {
+  return FORMAT + Buffer.from(JSON.stringify({
+    ...cursor2,
+    keys: nameOf(covered)
+  })).toString("base64url");
+}
+function cursorFromText(text, covered) {
+  const { clusterId, positions, keys } = documentIn(text);
+  const way = 'give "" to start with the whole state';
+  if (typeof clusterId !== "string" || !Array.isArray(positions) || !positions.every(isPosition)) {
+    throw new KvError("invalid", `the cursor is damaged, or is not that of a watch: ${way}`);
+  }
+  if (keys !== nameOf(covered)) {
+    throw new KvError("invalid", `the cursor is that of a watch of other keys: ${way}`);
+  }
+  return {
+    clusterId,
+    positions
+  };
+}
+function documentIn(text) {
+  if (!text.startsWith(FORMAT)) return {};
+  try {
+    return Object(JSON.parse(Buffer.from(text.slice(FORMAT.length), "base64url").toString()));
+  } catch {
+    return {};
+  }
+}
+function isPosition(value) {
+  if (!Array.isArray(value)) return false;
+  const [slot, lsn, term] = value;
+  const isLsn = Number.isSafeInteger(lsn) && lsn > 0;
+  return Number.isInteger(slot) && isLsn && (term === null || typeof term === "string");
+}
+function nameOf({ range, db = 0 }) {
+  return JSON.stringify([
+    db,
+    readBinary(range.from),
+    readBinary(range.until)
+  ]);
+}
+
 // core/client/watch.ts
 var CHECK_PERIOD_MS2 = 100;
 var OUTAGES = [
@@ -17985,6 +18195,7 @@ var OUTAGES = [
 var LASTING_MS = 5e3;
 var STREAK_GAP_MS = 4e3;
 var END_TIMEOUT_MS = 1e3;
+var IDLE_CURSOR_MS = 5e3;
 var Streak = class {
   #firstMs = -Infinity;
   #lastMs = -Infinity;
@@ -17995,7 +18206,7 @@ var Streak = class {
     return nowMs - this.#firstMs >= LASTING_MS;
   }
 };
-var EMPTY3 = new Uint8Array(0);
+var EMPTY4 = new Uint8Array(0);
 var NO_OWNER = new KvError("unavailable", "a slot has no owner: see kv status");
 var Watch = class {
   context;
@@ -18014,6 +18225,13 @@ var Watch = class {
    */
   #failure;
   #isReady;
+  /** Whether the watch began at a cursor, and has not listed the keys since. `versions` then lacks the older keys. */
+  #isResumed;
+  /** The cluster to which the slots' places belong. */
+  #clusterId;
+  /** The earliest time for the next cursor, or Infinity if the places have not moved since the last one. */
+  #cursorDueMs;
+  #lastCursorMs;
   /**
    * The ring by which the watch last subscribed its slots at their owners. `#needsFeed` tells whether a slot has lost
    * its stream since.
@@ -18040,6 +18258,10 @@ var Watch = class {
     this.#delivered = 0;
     this.#waiting = [];
     this.#isReady = false;
+    this.#isResumed = false;
+    this.#clusterId = "";
+    this.#cursorDueMs = Infinity;
+    this.#lastCursorMs = -Infinity;
     this.#needsFeed = false;
     this.#outage = new Streak();
     this.#errors = new Streak();
@@ -18053,6 +18275,7 @@ var Watch = class {
   next() {
     if (this.#state === "idle") this.#start();
     if (this.signal?.aborted) return this.return();
+    this.#reportCursor();
     const value = this.#changes[this.#delivered];
     if (value !== void 0) {
       this.#delivered++;
@@ -18097,26 +18320,69 @@ var Watch = class {
     this.#cleanups.push(onAbort(signal, closed), onAbort(this.signal, () => void this.return()));
     source.wait(timeoutMs).then((ring) => {
       if (this.#state === "ended") return;
-      this.#slots = new Map(Array.from(this.target.slotsOf(ring), (slot) => {
-        const place = {
-          slot,
-          lsn: 0,
-          below: EMPTY3,
-          asking: 0
-        };
-        return [
-          slot,
-          {
-            place,
-            feed: void 0,
-            versions: /* @__PURE__ */ new Map(),
-            highest: ""
-          }
-        ];
-      }));
+      this.#slots = new Map(Array.from(this.target.slotsOf(ring), (slot) => [
+        slot,
+        unlisted2(slot, 0)
+      ]));
+      if (this.target.cursor !== void 0) this.#resume(ring, this.target.cursor);
       this.#cleanups.push(clock.every(CHECK_PERIOD_MS2, () => this.#check()));
       this.#check();
-    }, (error) => this.#fail(error));
+    }).catch((error) => this.#fail(error));
+  }
+  /** Puts the slots at the positions of the cursor, or reports why it cannot. */
+  #resume(ring, text) {
+    checkLevel(ring, "a resumable watch");
+    this.#clusterId = ring.clusterId;
+    if (text === "") return this.#reset("no-cursor");
+    const { clusterId, positions } = cursorFromText(text, this.target);
+    const hasSameSlots = positions.map(([slot]) => slot).join() === [
+      ...this.#slots.keys()
+    ].join();
+    if (clusterId !== ring.clusterId || !hasSameSlots) return this.#reset("other-cluster");
+    for (const [slot, lsn, term] of positions) {
+      this.#slots.get(slot).place = {
+        slot,
+        lsn,
+        term: term ?? void 0,
+        below: EMPTY4,
+        asking: 0
+      };
+    }
+    this.#isResumed = true;
+  }
+  /** Starts over with the current entries of all slots, at the next check. Replies that are under way are ignored. */
+  #reset(reason) {
+    this.#slots = new Map(Array.from(this.#slots, ([slot, { place }]) => [
+      slot,
+      unlisted2(slot, place.asking + 1)
+    ]));
+    this.#isResumed = this.#isReady = false;
+    this.#needsFeed = true;
+    this.#changes.push({
+      type: "reset",
+      reason
+    });
+  }
+  /** Reports a cursor if one is due. The places cover all changes that have arrived, so the caller must have them all. */
+  #reportCursor() {
+    if (this.#cursorDueMs === Infinity || this.#delivered < this.#changes.length) return;
+    const nowMs = this.context.clock.monotonicMs();
+    if (nowMs < this.#cursorDueMs || this.#state !== "running" || !this.#isReady || !this.#isListed) return;
+    const positions = Array.from(this.#slots.values(), ({ place: { slot, lsn, term } }) => [
+      slot,
+      lsn,
+      term ?? null
+    ]);
+    const cursor2 = cursorToText({
+      clusterId: this.#clusterId,
+      positions
+    }, this.target);
+    this.#changes.push({
+      type: "cursor",
+      cursor: cursor2
+    });
+    this.#cursorDueMs = Infinity;
+    this.#lastCursorMs = nowMs;
   }
   #fail(error) {
     if (this.#state === "ended") return;
@@ -18163,14 +18429,18 @@ var Watch = class {
     }
   }
   #send({ stream, acknowledged }, places) {
-    const { range, db } = this.target;
+    const { range, db, cursor: cursor2 } = this.target;
     const typed = db === void 0 ? {} : {
       db,
       types: true
     };
+    const resumable = cursor2 === void 0 ? {} : {
+      resumable: true
+    };
     stream.send({
       ...range,
       ...typed,
+      ...resumable,
       anyOrder: false,
       places,
       taken: acknowledged
@@ -18178,6 +18448,7 @@ var Watch = class {
   }
   /** Resolves pending calls of {@link next}. */
   #deliver() {
+    this.#reportCursor();
     while (this.#waiting.length > 0 && this.#delivered < this.#changes.length) {
       this.#waiting.shift().resolve({
         value: this.#changes[this.#delivered++],
@@ -18274,6 +18545,7 @@ var Watch = class {
   }
   #receive(feed, { number, news }) {
     feed.received = number;
+    const eventsBefore = this.#changes.length;
     for (const ofSlot of news) {
       const { place } = ofSlot;
       if (place === void 0 || this.#state === "ended") continue;
@@ -18282,14 +18554,20 @@ var Watch = class {
     }
     if (this.#state === "ended") return;
     this.#isReady ||= this.#reportReady();
+    if (this.target.cursor !== void 0) {
+      const dueMs = this.#changes.length > eventsBefore ? -Infinity : this.#lastCursorMs + IDLE_CURSOR_MS;
+      this.#cursorDueMs = Math.min(this.#cursorDueMs, dueMs);
+    }
     this.#deliver();
   }
-  #take(watched, place, { refused, changes, stretch }) {
+  #take(watched, place, { refused, changes, stretch, isUpToDate }) {
     if (refused !== void 0) {
       watched.feed = void 0;
       void this.context.source.ask();
       return this.#interrupted(errorFromDetail(refused));
     }
+    if (this.#isResumed && stretch !== void 0) return this.#reset("too-old");
+    watched.isUpToDate = isUpToDate === true;
     const before = watched.place;
     watched.place = {
       ...place,
@@ -18352,7 +18630,8 @@ var Watch = class {
     });
   }
   #deleted({ versions }, name, key, version, expired) {
-    if (versions.delete(name)) this.#changes.push({
+    const mayBeKnown = versions.delete(name) || this.#isResumed && !this.target.hides(key);
+    if (mayBeKnown) this.#changes.push({
       type: "delete",
       key,
       version,
@@ -18361,15 +18640,38 @@ var Watch = class {
   }
   /** Reports `ready` if all current entries have been reported, and returns whether it did. */
   #reportReady() {
-    for (const { place: { lsn, below } } of this.#slots.values()) {
-      if (lsn === 0 || below.length > 0) return false;
-    }
+    if (!this.#isListed) return false;
+    if (this.#isResumed && ![
+      ...this.#slots.values()
+    ].every(({ isUpToDate }) => isUpToDate)) return false;
     this.#changes.push({
       type: "ready"
     });
     return true;
   }
+  /** Whether no slot's listing is outstanding. */
+  get #isListed() {
+    for (const { place: { lsn, below } } of this.#slots.values()) {
+      if (lsn === 0 || below.length > 0) return false;
+    }
+    return true;
+  }
 };
+function unlisted2(slot, asking) {
+  const place = {
+    slot,
+    lsn: 0,
+    below: EMPTY4,
+    asking
+  };
+  return {
+    place,
+    feed: void 0,
+    versions: /* @__PURE__ */ new Map(),
+    highest: "",
+    isUpToDate: false
+  };
+}
 
 // core/client/client.ts
 var TIMEOUT_MS = 5e3;
@@ -18412,7 +18714,9 @@ var KvClient = class {
       killScripts: (options2) => this.#scoped(options2, killScripts),
       pauseExpiry: (durationMs, options2) => this.#scoped(options2, (context) => pauseExpiry(context, durationMs)),
       describe: (db, key, options2 = {}) => this.#scoped(options2, (context) => describe(context, checkedDatabase(db), boundOf(key, "the key"), options2)),
-      watch: (db, what, options2) => this.#watchDatabase(checkedDatabase(db), what, options2)
+      watch: (db, what, options2) => this.#plainWatch(what, options2, {
+        db: checkedDatabase(db)
+      })
     };
     const { clock, random, log } = options;
     this.#timeoutMs = checkedTimeoutMs(options.timeoutMs ?? TIMEOUT_MS);
@@ -18433,7 +18737,34 @@ var KvClient = class {
     return this.#unlessFull(() => this.#run(OperationKind.GET, key, NO_VALUE2, options));
   }
   put(key, value, options) {
+    if (options?.keepTtl) return this.#putKeepingTtl(key, value, options);
     return this.#unlessFull(() => this.#run(OperationKind.PUT, key, value, options));
+  }
+  async #putKeepingTtl(key, value, options) {
+    if (options.ttlMs !== void 0) {
+      throw new KvError("invalid", "keepTtl and ttlMs cannot be combined: give one of them");
+    }
+    return await this.#writeAtLevel("keeping a TTL", OperationKind.PUT_KEEPING_TTL, key, value, options);
+  }
+  expire(key, ttlMs, options = {}) {
+    const withTtl = ttlMs === void 0 ? options : {
+      ...options,
+      ttlMs
+    };
+    return this.#writeAtLevel("changing a TTL", OperationKind.EXPIRE, key, NO_VALUE2, withTtl);
+  }
+  /** Runs a write that the previous release lacks, once the ring shows that all servers have it. */
+  async #writeAtLevel(what, kind, key, value, options) {
+    const { clock } = this.options;
+    const keyBytes = bytesOf(key);
+    const bytes = bytesOf(value);
+    const deadlineMs = clock.monotonicMs() + this.#timeoutOf(options);
+    checkLevel(this.#source.current ?? await this.ring(options), what);
+    const timeoutMs = Math.max(1, deadlineMs - clock.monotonicMs());
+    return await this.#unlessFull(() => this.#run(kind, keyBytes, bytes, {
+      ...options,
+      timeoutMs
+    }));
   }
   delete(key, options) {
     return this.#unlessFull(() => this.#run(OperationKind.DELETE, key, NO_VALUE2, options));
@@ -18458,13 +18789,6 @@ var KvClient = class {
         timeoutMs
       });
       if (this.#isClosed) throw new KvError("refused", "the client is closed");
-      if (!featuresOf(this.#source.current ?? await this.ring({
-        signal,
-        timeoutMs
-      })).transactions) {
-        await abortable(this.#source.ask(void 0, timeoutMs), signal);
-        if (!featuresOf(this.#source.current).transactions) throw upgradeFirst();
-      }
       return await runner.run(work);
     };
     return this.#unlessFull(() => this.#scoped(options, run));
@@ -18475,29 +18799,24 @@ var KvClient = class {
   }
   putMany(entries, options) {
     const put = ([key, value]) => this.#run(OperationKind.PUT, key, value, options);
-    return this.#unlessFull(() => putAll(entries.map(put)));
+    return this.#unlessFull(() => writeAll(entries.map(put), "writing"));
   }
   list(prefix, options = {}) {
-    const { after, limit = Infinity, keysOnly = false, partial = false, collections = false, roots = false } = options;
+    const { after, limit = Infinity, reverse = false } = options;
+    const { keysOnly = false, partial = false, collections = false, roots = false } = options;
     if (!(limit >= 0)) throw new KvError("invalid", `limit ${limit} is not a number of keys`);
-    const range = rangeOfPrefix(prefix);
-    const next = after === void 0 ? range.from : Buffer.concat([
-      boundOf(after, "after"),
-      ZERO
-    ]);
-    const from = Buffer.compare(next, range.from) > 0 ? next : range.from;
+    const whole = rangeOfPrefix(prefix);
+    const range = after === void 0 ? whole : rangeAfter(whole, boundOf(after, "after"), reverse);
     const settings = {
       limit: Math.floor(limit),
       keysOnly,
       partial,
       collections,
       roots,
+      reverse,
       hides: isTicket
     };
-    return list(this.#context(options), {
-      ...range,
-      from
-    }, settings, options.signal);
+    return list(this.#context(options), range, settings, options.signal);
   }
   count(prefix, options) {
     return this.#scoped(options, (context) => count(context, rangeOfPrefix(prefix)));
@@ -18525,13 +18844,16 @@ var KvClient = class {
     return this.#scoped(options, (context) => fill(context, rows));
   }
   watch(what, options) {
-    return this.#watch(what, options, {});
+    return this.#plainWatch(what, options, {});
   }
-  async *#watchDatabase(db, what, options) {
-    if (db > 0) await this.#scoped(options, ringWithDatabases);
-    yield* this.#watch(what, options, {
-      db
+  resumeWatch(what, cursor2, options) {
+    return this.#watch(what, options, {
+      cursor: cursor2
     });
+  }
+  /** Opens a watch without a cursor, which reports no `WatchMark`. */
+  #plainWatch(what, options, where) {
+    return this.#watch(what, options, where);
   }
   #watch(what, options, where) {
     const context = {
@@ -18606,9 +18928,9 @@ var KvClient = class {
       get: (key, options) => this.#run(OperationKind.GET, key, NO_VALUE2, options),
       send: (at, request, options) => {
         const kind = request.writes.length > 0 ? OperationKind.TRANSACTION : OperationKind.READ_TRANSACTION;
-        const encoded = TxnRequest.encode(request).finish();
-        checkSizes(at, encoded, "the transaction");
-        return this.#run(kind, at, encoded, options);
+        const encoded2 = TxnRequest.encode(request).finish();
+        checkSizes(at, encoded2, "the transaction");
+        return this.#run(kind, at, encoded2, options);
       }
     };
   }
@@ -18725,6 +19047,23 @@ function boundOf(key, what) {
 function rangeOfPrefix(prefix) {
   return rangeOf(boundOf(prefix, "the prefix"));
 }
+function rangeAfter({ from, until }, key, isReverse) {
+  if (!isReverse) {
+    const next = Buffer.concat([
+      key,
+      ZERO
+    ]);
+    return {
+      from: Buffer.compare(next, from) > 0 ? next : from,
+      until
+    };
+  }
+  const end2 = key.length === 0 ? ZERO : key;
+  return {
+    from,
+    until: until.length === 0 || Buffer.compare(end2, until) < 0 ? end2 : until
+  };
+}
 function checkedDatabase(db) {
   if (db === db >>> 0) return db;
   throw new KvError("invalid", `${db} is not the number of a database`);
@@ -18754,30 +19093,6 @@ function conditionOf2({ ifAbsent, ifVersion }) {
 async function allSettled(promises) {
   await Promise.allSettled(promises);
   return Promise.all(promises);
-}
-
-// core/platform/sha256.ts
-var import_node_crypto = require("node:crypto");
-function newSha256() {
-  return (0, import_node_crypto.createHash)("sha256");
-}
-
-// core/platform/password.ts
-var NO_PASSWORD = "-";
-function passwordOfEnvironment() {
-  return environment("KV_REDIS_PASSWORD");
-}
-function tokenOfPassword(password) {
-  return password && tokenOfBinaryPassword(binaryFromText(password));
-}
-function tokenOfBinaryPassword(password) {
-  return hashOfPassword(`kv token ${password}`);
-}
-function hashOfPassword(password) {
-  return newSha256().update(password, "latin1").digest("hex");
-}
-function loaderToken(loader, own = "") {
-  return `!${loader}!${own}`;
 }
 
 // core/client/open.ts
@@ -18858,6 +19173,7 @@ var Tag = {
   set: 49,
   keyId: 128,
   dnsName: 130,
+  uri: 134,
   ipAddress: 135,
   version: 160,
   permitted: 160,
@@ -18889,7 +19205,7 @@ function parseCertificate(bytes) {
     isVersion3: version?.content.toString("hex") === "020102",
     hasStrictEnvelope: isStrictEnvelope(whole, expect(signedAlgorithm, Tag.sequence)),
     signedPart: expect(body, Tag.sequence).encoded,
-    signature: contentOf(signature, Tag.bitString).subarray(1),
+    signature: contentOf2(signature, Tag.bitString).subarray(1),
     issuer: expect(issuer, Tag.sequence).encoded,
     subject: expect(subject, Tag.sequence).encoded,
     notBeforeMs: timeOf(notBefore),
@@ -18897,13 +19213,14 @@ function parseCertificate(bytes) {
     signatureAlgorithm: oidOf(children(algorithm)[0]),
     dnsNames: altNames.flatMap(dnsNameOf),
     ipAddresses: altNames.flatMap(ipAddressOf),
+    uris: altNames.filter(({ tag }) => tag === Tag.uri).map(({ content }) => content.toString("latin1")),
     commonNames: commonNamesIn(subject),
     hasBasicConstraints: extensions.has(OID.basicConstraints),
     isCa: isTrue(constraint),
     pathLength: pathLength === void 0 ? Infinity : parseInt(`0${pathLength.content.toString("hex")}`, 16),
     permitted: rangesIn(subtrees(Tag.permitted)),
     excluded: rangesIn(subtrees(Tag.excluded)),
-    keyUsage: extensions.has(OID.keyUsage) ? contentOf(extension(OID.keyUsage), Tag.bitString)[1] ?? 0 : void 0,
+    keyUsage: extensions.has(OID.keyUsage) ? contentOf2(extension(OID.keyUsage), Tag.bitString)[1] ?? 0 : void 0,
     usages: list2(OID.extendedKeyUsage)?.map(oidOf),
     criticalExtensions: [
       ...extensions
@@ -18924,9 +19241,9 @@ function isStrictEnvelope(whole, signedAlgorithm) {
   const [, algorithm, signature, ...further] = children(whole);
   return further.length === 0 && algorithm?.encoded.equals(signedAlgorithm.encoded) === true && signature?.content[0] === 0 && hasShortestLength(whole) && hasShortestLength(signature);
 }
-function hasShortestLength({ encoded, content: { length } }) {
+function hasShortestLength({ encoded: encoded2, content: { length } }) {
   const lengthBytes = length < 128 ? 0 : length < 256 ? 1 : 2;
-  return encoded.length === 2 + lengthBytes + length;
+  return encoded2.length === 2 + lengthBytes + length;
 }
 function rangesIn(subtrees) {
   const bases = subtrees === void 0 ? [] : children({
@@ -18935,7 +19252,7 @@ function rangesIn(subtrees) {
   }).flatMap((subtree) => children(subtree).slice(0, 1));
   const contents = (wanted) => bases.filter(({ tag }) => tag === wanted).map(({ content }) => content);
   return {
-    subjects: contents(Tag.directoryName).map((name) => contentOf(elementAt(name, 0), Tag.sequence)),
+    subjects: contents(Tag.directoryName).map((name) => contentOf2(elementAt(name, 0), Tag.sequence)),
     domains: contents(Tag.dnsName).map((name) => name.toString("latin1").toLowerCase()),
     networks: contents(Tag.ipAddress)
   };
@@ -18948,7 +19265,7 @@ function extensionsIn(field) {
     if (extensions.has(oid)) throw new MalformedCertificate("an extension occurs twice");
     extensions.set(oid, {
       isCritical: isTrue(parts[1]),
-      value: contentOf(parts.at(-1), Tag.octetString)
+      value: contentOf2(parts.at(-1), Tag.octetString)
     });
   }
   return extensions;
@@ -18957,7 +19274,7 @@ function commonNamesIn(subject) {
   return children(subject).flatMap((attributes) => children({
     ...attributes,
     tag: Tag.sequence
-  }).map(children)).filter(([type]) => oidOf(type) === OID.commonName).map(([, value]) => value?.content.toString("latin1").replaceAll("\0", "").toLowerCase() ?? "");
+  }).map(children)).filter(([type]) => oidOf(type) === OID.commonName).map(([, value]) => value?.content.toString("latin1") ?? "");
 }
 function dnsNameOf({ tag, content }) {
   const name = tag === Tag.dnsName ? content.toString("latin1") : "";
@@ -18978,11 +19295,11 @@ function isTrue(element) {
   return element?.tag === Tag.boolean && element.content.some((byte) => byte !== 0);
 }
 function oidOf(element) {
-  return contentOf(element, Tag.oid).toString("hex");
+  return contentOf2(element, Tag.oid).toString("hex");
 }
 function timeOf(element) {
   const isShort = element?.tag === Tag.utcTime;
-  const text = contentOf(element, isShort ? Tag.utcTime : Tag.generalizedTime).toString("latin1");
+  const text = contentOf2(element, isShort ? Tag.utcTime : Tag.generalizedTime).toString("latin1");
   const century = !isShort ? "" : text < "50" ? "20" : "19";
   const parts = /^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)Z$/.exec(century + text)?.slice(1);
   const ms = parts ? Date.parse(`${parts.slice(0, 3).join("-")}T${parts.slice(3).join(":")}Z`) : NaN;
@@ -19008,14 +19325,14 @@ function elementAt(bytes, offset) {
   };
 }
 function children(sequence) {
-  const content = contentOf(sequence, Tag.sequence);
+  const content = contentOf2(sequence, Tag.sequence);
   const found = [];
   for (let offset = 0; offset < content.length; offset += found.at(-1).encoded.length) {
     found.push(elementAt(content, offset));
   }
   return found;
 }
-function contentOf(element, tag) {
+function contentOf2(element, tag) {
   return expect(element, tag).content;
 }
 function expect(element, tag) {
@@ -19065,7 +19382,7 @@ function keepsToConstraints(chain, usage2) {
 }
 function hostNamesOf({ dnsNames, ipAddresses, commonNames }, usage2) {
   const isOnlyName = usage2 === "serverAuth" && ipAddresses.length === 0;
-  const names = dnsNames.length > 0 ? dnsNames : commonNames.filter((name) => /^[\w.*-]+$/.test(name) && (isOnlyName || name.includes(".")));
+  const names = dnsNames.length > 0 ? dnsNames : commonNames.map(asHostName).filter((name) => /^[\w.*-]+$/.test(name) && (isOnlyName || name.includes(".")));
   return names.map((name) => name.replace(/\.$/, ""));
 }
 function isAllowed(name, permitted, excluded, isIn) {
@@ -19080,6 +19397,9 @@ function isInNetwork(address, network) {
   const bytes = address.includes(":") ? import_node_buffer2.Buffer.from(address.replaceAll(":", ""), "hex") : import_node_buffer2.Buffer.from(address.split(".").map(Number));
   const mask = network.subarray(bytes.length);
   return mask.length === bytes.length && bytes.every((byte, i) => ((byte ^ network[i]) & mask[i]) === 0);
+}
+function asHostName(commonName) {
+  return commonName.replaceAll("\0", "").toLowerCase();
 }
 
 // core/tls/signature.ts
@@ -19265,60 +19585,27 @@ function isIssuedBy(certificate, ca) {
 // core/tls/pem.ts
 var import_node_buffer4 = require("node:buffer");
 
-// core/platform/text_input.ts
+// core/platform/file_input.ts
 var import_node_fs = require("node:fs");
 var FILE_BYTES_MAX = 2 ** 20;
-var LINE_BYTES_MAX = 6 * (KEY_BYTES_MAX + VALUE_BYTES_MAX) + 1024;
-var LF = 10;
-var CR = 13;
-var LINE_END = /\r\n?|\n/;
 var CHUNK_BYTES = 2 ** 16;
-var SIGNATURE_BYTES = 4;
-var Line = class {
-  source;
-  number;
-  decoded;
-  constructor(source, number, decoded) {
-    this.source = source;
-    this.number = number;
-    this.decoded = decoded;
-  }
-  /** The line's place for messages, such as `keys.jsonl, line 7`. */
-  get place() {
-    return `${this.source}, line ${this.number}`;
-  }
-  /** Whether the line matches a pattern for its start. The rest may be in any encoding, as that of a comment may. */
-  startsWith(pattern) {
-    return pattern.test(typeof this.decoded === "string" ? this.text() : new TextDecoder().decode(this.decoded));
-  }
-  /**
-   * The text, without a leading byte order mark: concatenated files have one in the middle.
-   *
-   * @throws KvError `invalid` if the line is not UTF-8. The caller may go on with the next line.
-   */
-  text() {
-    const { decoded } = this;
-    if (typeof decoded === "string") return decoded.startsWith("\uFEFF") ? decoded.slice(1) : decoded;
-    const cause = "it may be Latin-1, Windows-1252 or binary data. Save it as UTF-8";
-    throw new KvError("invalid", `${this.place} is not UTF-8: ${cause}`);
-  }
-};
-function isMissingFile(error) {
-  return error instanceof KvError && systemCode(error.cause) === "ENOENT";
-}
-function* fileLines(path, bytesMax = LINE_BYTES_MAX) {
-  const reader = new LineReader(path, bytesMax);
-  for (const chunk of fileChunks(path)) for (const lines of reader.push(chunk)) yield* lines;
-  for (const lines of reader.end()) yield* lines;
-}
 var FILE_PROBLEMS = {
   ENOENT: "there is no such file",
   ENOTDIR: "a part of the path is not a directory",
   EISDIR: "it is a directory",
   EACCES: "permission denied"
 };
-function systemCode(error) {
-  return error instanceof Error && "code" in error ? String(error.code) : "";
+function readSmallFile(path, bytesMax = FILE_BYTES_MAX) {
+  const chunks = [];
+  let length = 0;
+  for (const chunk of fileChunks(path)) {
+    length += chunk.length;
+    if (length > bytesMax) {
+      throw new KvError("too-large", `${path} has more than ${bytesMax} bytes, the limit for this file`);
+    }
+    chunks.push(copyOf(chunk));
+  }
+  return joined(chunks);
 }
 function* fileChunks(path) {
   let file;
@@ -19337,130 +19624,11 @@ function* fileChunks(path) {
     if (file !== void 0) (0, import_node_fs.closeSync)(file);
   }
 }
-function encodingOf(start, source) {
-  const hex = Array.from(start.subarray(0, SIGNATURE_BYTES), (byte) => byte.toString(16).padStart(2, "0"));
-  const startsWith = (pattern) => pattern.test(hex.join(""));
-  const refuse2 = (what) => new KvError("invalid", `${source} is ${what}`);
-  if (startsWith(/^(fffe0000|0000feff|(?!00)..000000|000000(?!00))/)) {
-    throw refuse2("UTF-32: save it as UTF-8");
-  }
-  if (startsWith(/^1f8b/)) throw refuse2("compressed with gzip (as a backup is), not plain text");
-  if (startsWith(/^504b0304/)) throw refuse2("a ZIP archive, not plain text");
-  if (startsWith(/^(fffe|((?!00)..00){2})/)) return "utf-16le";
-  return startsWith(/^(feff|(00(?!00)..){2})/) ? "utf-16be" : "utf-8";
+function isMissingFile(error) {
+  return error instanceof KvError && systemCode(error.cause) === "ENOENT";
 }
-var LineReader = class {
-  source;
-  bytesMax;
-  /** The input's encoding, or undefined until enough of it has arrived. */
-  #encoding;
-  #utf16;
-  /**
-   * The input that is not split into lines yet, in the first `#length` bytes: the unfinished line in UTF-8 or, while
-   * the encoding is unknown, the first bytes of the input.
-   */
-  #buffer;
-  #length;
-  /** Whether the last line ended with CR, so that an LF that comes next belongs to it. */
-  #isAfterCr;
-  #delivered;
-  constructor(source, bytesMax) {
-    this.source = source;
-    this.bytesMax = bytesMax;
-    this.#buffer = new Uint8Array(256);
-    this.#length = 0;
-    this.#isAfterCr = false;
-    this.#delivered = 0;
-  }
-  *push(chunk) {
-    if (this.#encoding === void 0) {
-      this.#append(chunk);
-      if (this.#length >= SIGNATURE_BYTES || chunk.includes(LF)) yield* this.#begin();
-    } else {
-      yield* this.#split(this.#utf16 === void 0 ? chunk : this.#transcode(chunk, true));
-    }
-  }
-  *end() {
-    if (this.#encoding === void 0) yield* this.#begin();
-    if (this.#utf16 !== void 0) yield* this.#split(this.#transcode(new Uint8Array(), false));
-    if (this.#length > 0) yield this.#take();
-  }
-  *#begin() {
-    const start = this.#buffer.slice(0, this.#length);
-    this.#length = 0;
-    this.#encoding = encodingOf(start, this.source);
-    if (this.#encoding !== "utf-8") this.#utf16 = new TextDecoder(this.#encoding, {
-      fatal: true
-    });
-    yield* this.push(start);
-  }
-  #transcode(chunk, stream) {
-    try {
-      return new TextEncoder().encode(this.#utf16.decode(chunk, {
-        stream
-      }));
-    } catch {
-      const where = `in line ${this.#delivered + 1} or later`;
-      throw new KvError("invalid", `${this.source} is UTF-16, but cut off or corrupt ${where}`);
-    }
-  }
-  /**
-   * Splits UTF-8 into lines. It works in pieces of at most `bytesMax`, so only the first line of a piece can be too
-   * long.
-   */
-  *#split(bytes) {
-    const step = Math.min(CHUNK_BYTES, this.bytesMax);
-    for (let from = 0; from < bytes.length; from += step) {
-      const skipped = this.#isAfterCr && bytes[from] === LF ? 1 : 0;
-      const piece = bytes.subarray(from + skipped, from + step);
-      this.#isAfterCr = piece.at(-1) === CR;
-      const ends = [
-        piece.indexOf(LF),
-        piece.indexOf(CR)
-      ].filter((at) => at >= 0);
-      if (this.#length + Math.min(piece.length, ...ends) > this.bytesMax) {
-        const { place } = new Line(this.source, this.#delivered + 1, "");
-        throw new KvError("too-large", `${place} has more than ${this.bytesMax} bytes, the limit for a line`);
-      }
-      if (ends.length === 0) {
-        this.#append(piece);
-        continue;
-      }
-      const last2 = Math.max(piece.lastIndexOf(LF), piece.lastIndexOf(CR));
-      this.#append(piece.subarray(0, piece[last2] === LF && piece[last2 - 1] === CR ? last2 - 1 : last2));
-      const lines = this.#take();
-      this.#append(piece.subarray(last2 + 1));
-      yield lines;
-    }
-  }
-  #append(bytes) {
-    const length = this.#length + bytes.length;
-    if (length > this.#buffer.length) {
-      const larger = new Uint8Array(Math.max(length, 2 * this.#buffer.length));
-      larger.set(this.#buffer.subarray(0, this.#length));
-      this.#buffer = larger;
-    }
-    this.#buffer.set(bytes, this.#length);
-    this.#length = length;
-  }
-  /** Empties the buffer, which holds whole lines without the end of the last one. */
-  #take() {
-    const bytes = this.#buffer.subarray(0, this.#length);
-    this.#length = 0;
-    const texts = utf8(bytes)?.split(LINE_END) ?? decodeEach(bytes);
-    return texts.map((text) => new Line(this.source, ++this.#delivered, text));
-  }
-};
-function decodeEach(bytes) {
-  const texts = [];
-  let from = 0;
-  for (let at = 0; at <= bytes.length; at++) {
-    if (at < bytes.length && bytes[at] !== LF && bytes[at] !== CR) continue;
-    texts.push(utf8(bytes.subarray(from, at)) ?? bytes.slice(from, at));
-    if (bytes[at] === CR && bytes[at + 1] === LF) at++;
-    from = at + 1;
-  }
-  return texts;
+function systemCode(error) {
+  return error instanceof Error && "code" in error ? String(error.code) : "";
 }
 
 // core/tls/pem.ts
@@ -19501,22 +19669,16 @@ var BOUNDARY = /(-----(?:BEGIN|END) [A-Z0-9 ]{1,40}-----)/;
 function scan2(path) {
   const blocks = [];
   let open;
-  let length = 0;
-  let isBinary2 = false;
-  for (const line of fileLines(path, FILE_BYTES_MAX)) {
-    const text = textOf2(line);
-    isBinary2 ||= text.includes(UNREADABLE);
-    length += text.length + 1;
-    if (length > FILE_BYTES_MAX) {
-      throw new KvError("too-large", `${path} has more than ${FILE_BYTES_MAX} bytes, the limit for a PEM file`);
-    }
-    for (const part of text.split(BOUNDARY)) {
+  const text = new TextDecoder().decode(readSmallFile(path)).replaceAll("\0", "");
+  for (const [i, line] of text.split(/\r\n?|\n/).entries()) {
+    const place = `${path}, line ${i + 1}`;
+    for (const part of line.split(BOUNDARY)) {
       if (open === void 0) {
         if (!part.startsWith("-----BEGIN ") || !BOUNDARY.test(part)) continue;
         open = {
           label: part.slice("-----BEGIN ".length, -5),
           base64: "",
-          place: line.place,
+          place,
           isEncrypted: false
         };
       } else if (part === `-----END ${open.label}-----`) {
@@ -19527,7 +19689,7 @@ function scan2(path) {
       } else if (/^[\sA-Za-z0-9+/=]*$/.test(part)) {
         open.base64 += part.replaceAll(/\s/g, "");
       } else {
-        throw new KvError("invalid", `${line.place}: the PEM block is corrupt: this line is not base64`);
+        throw new KvError("invalid", `${place}: the PEM block is corrupt: this line is not base64`);
       }
     }
   }
@@ -19536,16 +19698,8 @@ function scan2(path) {
   }
   return {
     blocks,
-    isBinary: isBinary2
+    isBinary: text.includes("\uFFFD")
   };
-}
-var UNREADABLE = "\uFFFD";
-function textOf2(line) {
-  try {
-    return line.text();
-  } catch {
-    return UNREADABLE.repeat(80);
-  }
 }
 
 // core/platform/listeners.ts
@@ -19569,6 +19723,399 @@ var Listeners = class {
     for (const listener of this.#copy ??= [
       ...this.#all
     ]) listener(...what);
+  }
+};
+
+// core/platform/trouble_types.ts
+var RETRIES_MS = 1e4;
+var WAIT_MS = 5e3;
+var DAY_MS = 864e5;
+var CHECK_DISK = "check the free space and the free inodes of that disk, and the limit of open files";
+var TROUBLE_TYPES = {
+  "files-gone": {
+    kind: "disks",
+    weight: "degraded",
+    level: "error",
+    what: "the data directory has lost files, so writes are refused, and its keys end with this process",
+    todo: "if the files were moved, move them back. Otherwise keep this server running until its keys are safe: on other replicas, or in a backup that you take now. Then start it on a new directory",
+    graceMs: 0
+  },
+  "log-gone": {
+    kind: "disks",
+    weight: "degraded",
+    level: "error",
+    what: "a file of the log is gone, so a crash would lose writes until the next checkpoint has ended",
+    todo: "keep this server running: it takes that checkpoint now. Stop whatever deletes files in its directory",
+    graceMs: 0
+  },
+  "checkpoints": {
+    kind: "disks",
+    weight: "degraded",
+    level: "warn",
+    what: "checkpoints fail, so the log grows",
+    todo: `${CHECK_DISK}. kv keeps trying`,
+    graceMs: WAIT_MS
+  },
+  "compaction": {
+    kind: "disks",
+    weight: "symptom",
+    level: "warn",
+    what: "compaction fails, so the space of old values is not freed",
+    todo: `${CHECK_DISK}. kv tries again after the next checkpoint`,
+    graceMs: RETRIES_MS
+  },
+  "saved-ring": {
+    kind: "disks",
+    weight: "symptom",
+    level: "warn",
+    what: "the ring cannot be saved, so a recovery without ZooKeeper would find an old one",
+    todo: `${CHECK_DISK}. kv keeps trying`,
+    graceMs: RETRIES_MS,
+    quietMs: WAIT_MS
+  },
+  "clock-offsets": {
+    kind: "disks",
+    weight: "symptom",
+    level: "warn",
+    what: "cannot save the clock offsets; TTLs may be off after a restart",
+    todo: `${CHECK_DISK}. kv keeps trying`,
+    graceMs: RETRIES_MS,
+    lapseMs: RETRIES_MS
+  },
+  "cleanup": {
+    kind: "disks",
+    weight: "symptom",
+    level: "warn",
+    what: "flushed keys or deleted collections cannot be removed, so their space is not freed",
+    todo: "remove the cause. kv keeps trying",
+    graceMs: 3 * RETRIES_MS,
+    quietMs: RETRIES_MS,
+    lapseMs: WAIT_MS
+  },
+  "directory-sync": {
+    kind: "disks",
+    weight: "note",
+    level: "warn",
+    what: "this file system cannot fsync a directory, so a power loss may undo the creation or renaming of a file, and lose the writes in it",
+    todo: "prefer a local file system or a volume",
+    graceMs: 0
+  },
+  "rdb-file": {
+    kind: "disks",
+    weight: "note",
+    level: "warn",
+    what: "the saves of the save points fail, so the RDB file gets stale",
+    todo: 'remove the cause, or set save "" if nothing reads that file. kv itself has all writes, and keeps trying',
+    graceMs: RETRIES_MS,
+    quietMs: WAIT_MS
+  },
+  "quarantine": {
+    kind: "replicas",
+    weight: "degraded",
+    level: "warn",
+    what: "a replica cannot be quarantined in aside/ yet, so it stays as it is and does not catch up",
+    todo: `${CHECK_DISK}. kv keeps trying`,
+    graceMs: RETRIES_MS,
+    // An owner that is refused asks again within a minute.
+    lapseMs: 9 * RETRIES_MS
+  },
+  "salvage": {
+    kind: "replicas",
+    weight: "degraded",
+    level: "error",
+    what: "a replica could not be salvaged, so the slot that was forced on it is not served",
+    todo: `${CHECK_DISK}. kv keeps trying`,
+    graceMs: WAIT_MS,
+    lapseMs: RETRIES_MS
+  },
+  "index-definitions": {
+    kind: "indexes",
+    weight: "degraded",
+    level: "error",
+    what: "the definitions of the search indexes cannot be read",
+    todo: "if a newer version of kv has written them, upgrade this server. Otherwise check its disk",
+    graceMs: RETRIES_MS
+  },
+  "certificate-expired": {
+    kind: "certificates",
+    weight: "unavailable",
+    level: "error",
+    what: "a certificate has expired, so new connections fail",
+    todo: "issue a new one, and copy it to all servers at once. They load it without a restart",
+    graceMs: 0
+  },
+  "certificate-ends": {
+    kind: "certificates",
+    weight: "note",
+    level: "warn",
+    what: "a certificate expires soon, and new connections will fail then",
+    todo: "issue a new one, and copy it to one server after the other",
+    graceMs: 0,
+    logPeriodMs: DAY_MS
+  },
+  "certificate-files": {
+    kind: "certificates",
+    weight: "degraded",
+    level: "warn",
+    what: "new certificates are not used; the previous ones stay in use",
+    todo: "correct the files before the next restart, which would fail with them",
+    // Operators replace the files one by one.
+    graceMs: 6 * RETRIES_MS,
+    logPeriodMs: DAY_MS
+  },
+  "tls-transition": {
+    kind: "certificates",
+    weight: "symptom",
+    level: "warn",
+    what: "a step of turning TLS on has failed; retrying",
+    todo: "start all servers, and check that they reach each other",
+    graceMs: 3 * RETRIES_MS
+  },
+  "zookeeper": {
+    kind: "voters",
+    weight: "degraded",
+    level: "error",
+    what: "ZooKeeper does not start, or keeps ending",
+    todo: "repair Java, ZooKeeper or what else this names. kv keeps trying",
+    graceMs: RETRIES_MS,
+    // A test start may take 45 s.
+    lapseMs: 6 * RETRIES_MS
+  },
+  "peers": {
+    kind: "voters",
+    weight: "symptom",
+    level: "warn",
+    what: "a step of joining the peers has failed; retrying",
+    todo: "check the disk of this machine, and that it reaches the others",
+    graceMs: RETRIES_MS
+  },
+  "coordinator": {
+    kind: "coordinator",
+    weight: "symptom",
+    level: "warn",
+    what: "a coordinator call failed; retrying",
+    todo: "check that ZooKeeper runs, admits this server, and has room on its disk",
+    graceMs: RETRIES_MS,
+    quietMs: RETRIES_MS
+  },
+  "zookeeper-refusal": {
+    kind: "coordinator",
+    weight: "degraded",
+    level: "error",
+    what: "ZooKeeper refuses this server; retrying",
+    todo: "correct what this names, in the settings of ZooKeeper or of this server",
+    graceMs: WAIT_MS,
+    lapseMs: RETRIES_MS,
+    logPeriodMs: 6 * RETRIES_MS
+  },
+  "secret": {
+    kind: "coordinator",
+    weight: "symptom",
+    level: "warn",
+    what: "the secret of the machines cannot be read or stored",
+    todo: "check that ZooKeeper runs and admits this server, and the disk of this machine",
+    graceMs: RETRIES_MS,
+    quietMs: RETRIES_MS
+  },
+  "admission": {
+    kind: "coordinator",
+    weight: "symptom",
+    level: "error",
+    what: "ZooKeeper refuses this server; retrying",
+    todo: "start this server with a password of the cluster in KV_REDIS_PASSWORD, or copy the file operator-password from a node's directory into its own. A server that has the secret must be running",
+    graceMs: WAIT_MS,
+    quietMs: WAIT_MS,
+    lapseMs: RETRIES_MS
+  },
+  "former-secret": {
+    kind: "servers",
+    weight: "note",
+    level: "warn",
+    what: "a former secret of the servers is still valid",
+    todo: "start the server that lacks the new one, or remove it with kv admin drain",
+    graceMs: RETRIES_MS,
+    quietMs: RETRIES_MS
+  },
+  "secret-file": {
+    kind: "disks",
+    weight: "note",
+    level: "warn",
+    what: "the secret of the servers was not saved, so the next start needs a valid password",
+    todo: "check the free space of that disk. Give a master a directory that it can write, with --data",
+    graceMs: RETRIES_MS
+  },
+  "start": {
+    kind: "servers",
+    weight: "symptom",
+    level: "info",
+    what: "the start is waiting",
+    todo: "see kv status",
+    graceMs: 3 * RETRIES_MS,
+    quietMs: WAIT_MS,
+    logPeriodMs: 6 * RETRIES_MS
+  },
+  "descriptors": {
+    kind: "servers",
+    weight: "degraded",
+    level: "error",
+    what: "the process is out of file descriptors",
+    todo: "raise the limit of open files, with ulimit -n or LimitNOFILE",
+    graceMs: WAIT_MS
+  },
+  "program-files": {
+    kind: "servers",
+    weight: "degraded",
+    level: "error",
+    what: "a part of kv cannot be loaded, so the commands that need it fail",
+    todo: "restart this server, and keep cleaners away from the directory that this names",
+    graceMs: 0
+  },
+  "maxmemory-directives": {
+    kind: "servers",
+    weight: "note",
+    level: "error",
+    what: "the maxmemory directives were not applied",
+    todo: "restart this server, or use CONFIG SET",
+    graceMs: 0
+  },
+  "revoked-password": {
+    kind: "servers",
+    weight: "note",
+    level: "warn",
+    what: "the configured password is not valid in this cluster, and opens nothing",
+    todo: "set requirepass or KV_REDIS_PASSWORD to one that the cluster has, and restart this server",
+    graceMs: 0
+  },
+  "password": {
+    kind: "servers",
+    weight: "symptom",
+    level: "warn",
+    what: "the cluster has not been told the password of this machine",
+    todo: "check that this machine reaches the active master. kv keeps trying",
+    graceMs: 3 * RETRIES_MS,
+    quietMs: RETRIES_MS
+  },
+  "next-password": {
+    kind: "servers",
+    weight: "note",
+    level: "warn",
+    what: "the password of the next start was not added",
+    todo: "remove the cause before this server restarts",
+    graceMs: RETRIES_MS
+  },
+  "following": {
+    kind: "keys",
+    weight: "degraded",
+    level: "error",
+    what: "following has stopped, and writes are still refused",
+    todo: "remove the cause, and send REPLICAOF again. To take writes instead, send REPLICAOF NO ONE",
+    graceMs: 0
+  }
+};
+
+// core/platform/troubles.ts
+var LOG_PERIOD_MS = 6e5;
+var LINES_PER_PERIOD = 8;
+var REPORTED = /* @__PURE__ */ new WeakMap();
+var Trouble = class {
+  world;
+  name;
+  #type;
+  #episode;
+  constructor(world, name) {
+    this.world = world;
+    this.name = name;
+    this.#type = TROUBLE_TYPES[name];
+  }
+  /** Notes that the fault is there now. `cause` is an error or a text. */
+  report(cause) {
+    const { clock } = this.world;
+    const nowMs = clock.monotonicMs();
+    const episode = this.#episode = this.#episodeAt(nowMs) ?? {
+      sinceMs: nowMs,
+      reportedMs: nowMs,
+      cause: ""
+    };
+    episode.reportedMs = nowMs;
+    episode.cause = messageOf(cause);
+    REPORTED.set(clock, (REPORTED.get(clock) ?? /* @__PURE__ */ new Set()).add(this));
+    if (nowMs - episode.sinceMs >= (this.#type.quietMs ?? 0)) this.#log(episode, nowMs);
+  }
+  /** Notes that the fault is gone. If the status has had it, the log says so. */
+  resolve() {
+    if (this.#episode?.logged !== void 0 && this.lasting !== void 0) {
+      this.world.log("info", "a trouble is over", {
+        trouble: this.name
+      });
+    }
+    this.clear();
+  }
+  /** Withdraws the report without a word, because its owner stops. */
+  clear() {
+    if (this.#episode === void 0) return;
+    this.#episode = void 0;
+    REPORTED.get(this.world.clock)?.delete(this);
+  }
+  /** The trouble, if it has lasted long enough to count. */
+  get lasting() {
+    const nowMs = this.world.clock.monotonicMs();
+    const episode = this.#episodeAt(nowMs);
+    const { kind, weight, what, todo, graceMs } = this.#type;
+    if (episode === void 0 || nowMs - episode.sinceMs < graceMs) return void 0;
+    return {
+      name: this.name,
+      kind,
+      weight,
+      what,
+      cause: withoutUserData(episode.cause),
+      todo
+    };
+  }
+  #episodeAt(nowMs) {
+    const { lapseMs = Infinity } = this.#type;
+    return this.#episode !== void 0 && nowMs - this.#episode.reportedMs <= lapseMs ? this.#episode : void 0;
+  }
+  #log(episode, nowMs) {
+    const { level, what, todo, logPeriodMs = LOG_PERIOD_MS } = this.#type;
+    const { cause, logged } = episode;
+    const recent = logged !== void 0 && nowMs - logged.sinceMs < logPeriodMs ? logged : void 0;
+    if (recent !== void 0 && (recent.cause === cause || recent.lines === LINES_PER_PERIOD)) return;
+    episode.logged = {
+      sinceMs: recent?.sinceMs ?? nowMs,
+      lines: (recent?.lines ?? 0) + 1,
+      cause
+    };
+    this.world.log(level, what, {
+      reason: cause,
+      todo
+    });
+  }
+};
+
+// core/tls/expiry.ts
+var NEAR_SHARE = 0.1;
+var ExpiryWatch = class {
+  world;
+  #ends;
+  #expired;
+  constructor(world) {
+    this.world = world;
+    this.#ends = new Trouble(world, "certificate-ends");
+    this.#expired = new Trouble(world, "certificate-expired");
+  }
+  /** Judges the first certificate to expire of those in use. `path` is its file. */
+  check({ notBeforeMs, notAfterMs }, path) {
+    const leftMs = notAfterMs - this.world.clock.wallMs();
+    const date = new Date(notAfterMs).toISOString();
+    if (leftMs <= 0) this.#expired.report(`${path} expired on ${date}`);
+    else this.#expired.resolve();
+    const isNear = leftMs > 0 && leftMs <= NEAR_SHARE * (notAfterMs - notBeforeMs);
+    if (isNear) this.#ends.report(`${path} expires on ${date}`);
+    else this.#ends.clear();
+  }
+  stop() {
+    this.#ends.clear();
+    this.#expired.clear();
   }
 };
 
@@ -19607,8 +20154,6 @@ var CERTIFICATE_FILES = {
   key: "tls.key"
 };
 var RELOAD_PERIOD_MS = 5e3;
-var WARN_PERIOD_MS = 864e5;
-var WARN_SHARE = 0.1;
 var CLOCK_SKEW_MS = 6e4;
 var Certificates = class {
   directory;
@@ -19617,9 +20162,9 @@ var Certificates = class {
   #current;
   #isServer;
   #isSubjectPinned;
-  /** Why the files on disk are not in use. Each reason is logged once. */
+  /** Why the files on disk are not in use. */
   #rejection;
-  #warnedMs;
+  #expiry;
   #changed;
   #stop;
   /**
@@ -19633,10 +20178,11 @@ var Certificates = class {
     this.transition = transition;
     this.#isServer = false;
     this.#isSubjectPinned = false;
-    this.#warnedMs = -Infinity;
     this.#changed = new Listeners();
+    this.#rejection = new Trouble(world, "certificate-files");
+    this.#expiry = new ExpiryWatch(world);
     this.#current = this.#verify(this.#read());
-    this.#warnOfExpiry();
+    this.#checkExpiry();
     this.#stop = world.clock.every(RELOAD_PERIOD_MS, () => this.reload());
   }
   /** The files for new connections. */
@@ -19669,9 +20215,13 @@ var Certificates = class {
     if (this.subject === "") {
       const why = "ZooKeeper identifies clients by subject, so any user without one could change the cluster";
       const way = `Give all servers one subject that no user has, such as CN=${SERVER_NAME}`;
-      throw invalid2(`${this.#path("cert")} has an empty subject. ${why}. ${way}`);
+      throw invalid3(`${this.#path("cert")} has an empty subject. ${why}. ${way}`);
     }
     this.#isSubjectPinned = true;
+  }
+  /** Whether the process's certificate has the name of kv's servers, which gives it all rights. */
+  get namesServer() {
+    return this.#current.own[0]?.dnsNames.includes(SERVER_NAME) ?? false;
   }
   onChange(listener) {
     return this.#changed.add(listener);
@@ -19704,23 +20254,20 @@ var Certificates = class {
   }
   close() {
     this.#stop();
+    this.#rejection.clear();
+    this.#expiry.stop();
   }
-  /** Switches to the files on disk if they have changed and can work. Otherwise it logs why not. */
+  /** Switches to the files on disk if they have changed and can work. Otherwise it reports why not. */
   reload() {
-    this.#warnOfExpiry();
     try {
       const found = this.#read();
       const { ca, cert, key } = this.pems;
       if (found.pems.ca !== ca || found.pems.cert !== cert || found.pems.key !== key) this.#replace(found);
-      this.#rejection = void 0;
+      this.#rejection.resolve();
     } catch (error) {
-      const reason = messageOf(error);
-      if (reason === this.#rejection) return;
-      this.#rejection = reason;
-      this.world.log("warn", "new certificates are not used; the previous ones stay in use", {
-        reason
-      });
+      this.#rejection.report(error);
     }
+    this.#checkExpiry();
   }
   #replace(found) {
     const next = this.#verify(found);
@@ -19728,7 +20275,7 @@ var Certificates = class {
     if (this.#current.chain !== void 0 && next.own.length > 0) this.#chainOf(next);
     if (this.#isSubjectPinned && subjectOf(next) !== this.subject) {
       const what = `${this.#path("cert")} has the subject "${subjectOf(next)}"`;
-      throw invalid2(`${what}, but ZooKeeper grants access only to "${this.subject}". Keep the subject`);
+      throw invalid3(`${what}, but ZooKeeper grants access only to "${this.subject}". Keep the subject`);
     }
     this.#current = next;
     this.world.log("info", "new certificates are used", {
@@ -19736,17 +20283,9 @@ var Certificates = class {
     });
     this.#changed.emit();
   }
-  #warnOfExpiry() {
-    const nowMs = this.world.clock.wallMs();
+  #checkExpiry() {
     const { limiting } = this.#current;
-    const { notBeforeMs, notAfterMs } = limiting;
-    if (notAfterMs - nowMs > WARN_SHARE * (notAfterMs - notBeforeMs)) return;
-    if (nowMs - this.#warnedMs < WARN_PERIOD_MS) return;
-    this.#warnedMs = nowMs;
-    this.world.log("warn", "a certificate expires soon, and new connections will fail then: replace it", {
-      file: this.#pathOf(limiting, this.#current),
-      ends: dateOf(notAfterMs)
-    });
+    this.#expiry.check(limiting, this.#pathOf(limiting, this.#current));
   }
   #read() {
     try {
@@ -19778,11 +20317,11 @@ var Certificates = class {
       const certificate = this.#decoded("cert", () => new import_node_crypto4.X509Certificate(leaf.der));
       if (!this.#decoded("key", () => certificate.checkPrivateKey((0, import_node_crypto4.createPrivateKey)(pems.key)))) {
         const { cert, key } = CERTIFICATE_FILES;
-        throw invalid2(`${key} in ${this.directory} does not match the first certificate in ${cert}`);
+        throw invalid3(`${key} in ${this.directory} does not match the first certificate in ${cert}`);
       }
       if (!allows(leaf, "clientAuth")) throw this.#lacksUsage("clientAuth");
       if (!maySignHandshakes(leaf, "clientAuth")) {
-        throw invalid2(`${this.#path("cert")} lacks the key usage digitalSignature`);
+        throw invalid3(`${this.#path("cert")} lacks the key usage digitalSignature`);
       }
     }
     const chain = leaf && chainOf(leaf, intermediates, trusted);
@@ -19795,7 +20334,7 @@ var Certificates = class {
     ]));
     if (limiting.notAfterMs <= this.world.clock.wallMs()) {
       const what = limiting === leaf ? "the certificate" : "the CA certificate";
-      throw invalid2(`${what} in ${this.#pathOf(limiting, files)} expired on ${dateOf(limiting.notAfterMs)}`);
+      throw invalid3(`${what} in ${this.#pathOf(limiting, files)} expired on ${dateOf(limiting.notAfterMs)}`);
     }
     return {
       ...files,
@@ -19811,38 +20350,38 @@ var Certificates = class {
     const [leaf] = files.own;
     if (!leaf?.dnsNames.includes(SERVER_NAME)) {
       const why = leaf === void 0 ? "it is missing" : `it lacks the DNS name ${SERVER_NAME}`;
-      throw invalid2(`${this.#path("cert")} is not a server certificate (${why}): make one with kv cert node`);
+      throw invalid3(`${this.#path("cert")} is not a server certificate (${why}): make one with kv cert node`);
     }
     if (!allows(leaf, "serverAuth")) throw this.#lacksUsage("serverAuth");
     const chain = this.#chainOf(files);
     const narrow = chain.find((each) => !allows(each, "serverAuth") || !allows(each, "clientAuth"));
     if (narrow !== void 0) {
-      throw invalid2(`a CA in ${this.#pathOf(narrow, files)} lacks the extended key usage serverAuth or clientAuth`);
+      throw invalid3(`a CA in ${this.#pathOf(narrow, files)} lacks the extended key usage serverAuth or clientAuth`);
     }
     const unsupported = unfitIssuerIn(chain) ?? unsupportedIn(chain, files.trusted);
     if (unsupported !== void 0) {
-      throw invalid2(`a certificate in ${this.#pathOf(unsupported.certificate, files)} ${unsupported.problem}`);
+      throw invalid3(`a certificate in ${this.#pathOf(unsupported.certificate, files)} ${unsupported.problem}`);
     }
     const early = chain.find(({ notBeforeMs }) => notBeforeMs > this.world.clock.wallMs() + skewMs);
     if (early === void 0) return;
     const what = `a certificate in ${this.#pathOf(early, files)} is not valid before ${dateOf(early.notBeforeMs)}`;
-    throw invalid2(`${what}: wait, or check this machine's clock`);
+    throw invalid3(`${what}: wait, or check this machine's clock`);
   }
   #chainOf({ chain }) {
     if (chain !== void 0) return chain;
     const { ca, cert } = CERTIFICATE_FILES;
     const way = `Add its CA to ${ca}, and any intermediate CAs to the end of ${cert}`;
-    throw invalid2(`${this.#path("cert")} is not signed by a CA in ${ca}. ${way}`);
+    throw invalid3(`${this.#path("cert")} is not signed by a CA in ${ca}. ${way}`);
   }
   #lacksUsage(usage2) {
     const need = "A server needs serverAuth and clientAuth, a user needs clientAuth";
-    return invalid2(`${this.#path("cert")} lacks the extended key usage ${usage2}. ${need}`);
+    return invalid3(`${this.#path("cert")} lacks the extended key usage ${usage2}. ${need}`);
   }
   #decoded(file, decode) {
     try {
       return decode();
     } catch (error) {
-      throw invalid2(`${this.#path(file)} is corrupt, or its type is not supported: ${messageOf(error)}`);
+      throw invalid3(`${this.#path(file)} is corrupt, or its type is not supported: ${messageOf(error)}`);
     }
   }
   #path(file) {
@@ -19858,11 +20397,11 @@ function subjectOf({ own: [leaf] }) {
 function dateOf(wallMs) {
   return new Date(wallMs).toISOString();
 }
-function invalid2(message) {
+function invalid3(message) {
   return new KvError("invalid", message);
 }
-function certificatesIn(tls2, world, transition) {
-  return tls2 === void 0 || tls2 === "off" ? void 0 : new Certificates(tls2, world, transition);
+function certificatesIn(tls3, world, transition) {
+  return tls3 === void 0 || tls3 === "off" ? void 0 : new Certificates(tls3, world, transition);
 }
 
 // core/rpc/channel.ts
@@ -19922,14 +20461,14 @@ var TextMap = class {
     this.#trie = void 0;
   }
   keys() {
-    return this.#values.keys().map(textOf3);
+    return this.#values.keys().map(textOf2);
   }
   values() {
     return this.#values.values();
   }
   entries() {
     return this.#values.entries().map(([key, value]) => [
-      textOf3(key),
+      textOf2(key),
       value
     ]);
   }
@@ -19963,7 +20502,7 @@ var TextMap = class {
 function isLong(text) {
   return text.length > HASHED_LENGTH_MAX;
 }
-function textOf3(key) {
+function textOf2(key) {
   return typeof key === "string" ? key : key.text;
 }
 
@@ -20059,6 +20598,14 @@ function verifiedServer(ca, checkName) {
     }
   };
 }
+function wrongDateAt(socket) {
+  const sent = quietly(() => encodingsOf(socket.getPeerCertificate(true))) ?? [];
+  return sent.flatMap(parsedIfPossible).flatMap((each) => wrongDateOf(each, systemClock.wallMs()) ?? [])[0];
+}
+function wrongDateOf({ notBeforeMs, notAfterMs }, nowMs) {
+  if (nowMs > notAfterMs) return `has expired on ${new Date(notAfterMs).toISOString()}`;
+  return nowMs < notBeforeMs ? `is not valid before ${new Date(notBeforeMs).toISOString()}` : void 0;
+}
 function problemOf(peer, ca, usage2) {
   try {
     const sent = encodingsOf(peer());
@@ -20081,8 +20628,8 @@ function verifiedChain(sent, trusted, usage2, nowMs) {
   const leaf = parseCertificate(sent[0] ?? import_node_buffer5.Buffer.alloc(0));
   const intermediates = sent.slice(1).flatMap(parsedIfPossible);
   const isCurrent = ({ notBeforeMs, notAfterMs }) => notBeforeMs <= nowMs && nowMs <= notAfterMs;
-  if (nowMs > leaf.notAfterMs) return `has expired on ${new Date(leaf.notAfterMs).toISOString()}`;
-  if (nowMs < leaf.notBeforeMs) return `is not valid before ${new Date(leaf.notBeforeMs).toISOString()}`;
+  const wrongDate = wrongDateOf(leaf, nowMs);
+  if (wrongDate !== void 0) return wrongDate;
   const chain = chainOf(leaf, intermediates.filter(isCurrent), trusted.filter(isCurrent));
   if (chain === void 0) return "has an issuer that is not trusted, or not valid at this time";
   if (!leaf.isVersion3) {
@@ -20313,7 +20860,7 @@ var HeldRequests = class {
 var TURN_MS = 0.25;
 var LONG_TURN_MS = 2;
 var QUICK_TURNS_MAX = 2;
-var EMPTY4 = new Uint8Array(0);
+var EMPTY5 = new Uint8Array(0);
 var TICK_MS = 1e3;
 var FramedSocket = class {
   socket;
@@ -20366,7 +20913,7 @@ var FramedSocket = class {
     this.write(Frame.Message, message);
     return !(this.#isFull ||= this.socket.writableLength >= WINDOW_BYTES);
   }
-  write(kind, body = EMPTY4) {
+  write(kind, body = EMPTY5) {
     if (!this.socket.writable) return;
     const frame = Buffer.allocUnsafe(HEADER_BYTES + body.length);
     frame[0] = kind;
@@ -20603,7 +21150,7 @@ var Channel = class {
       ...channelOptions(keepalive),
       ...CLIENT_OPTIONS
     };
-    const secured = guarded(credentialsOf(certificates), (protocol) => this.#met = protocol);
+    const secured = guarded(credentialsOf2(certificates), (protocol) => this.#met = protocol);
     this.#client = new import_grpc_js2.Client(grpcTarget(address), secured, settings);
   }
   /** Whether no reply has come for so long that a new connection may bring one sooner. */
@@ -20633,11 +21180,8 @@ var Channel = class {
       this.#calls.add(call);
     });
   }
-  /**
-   * Opens a stream, a direct one if possible. It calls `fellBack` if the method has direct streams, but this one goes
-   * by gRPC.
-   */
-  stream(path, outer, fellBack) {
+  /** Opens a stream, a direct one if possible. */
+  stream(path, outer) {
     const closed = (error) => {
       this.#ended(wire);
       outer.closed(error);
@@ -20648,10 +21192,7 @@ var Channel = class {
     };
     const { address, clock } = this;
     const { certificates, directStreams = true } = this.#options;
-    const open = () => {
-      if (DIRECT_PATHS.has(path)) inMicrotask(fellBack);
-      return this.#grpcStream(path, listener);
-    };
+    const open = () => this.#grpcStream(path, listener);
     const fallback = {
       open,
       probe: () => this.#probe()
@@ -20745,7 +21286,7 @@ function connectTo(address, certificates) {
     minVersion: "TLSv1.3"
   }).setNoDelay();
 }
-function credentialsOf(certificates) {
+function credentialsOf2(certificates) {
   if (certificates === void 0) return import_grpc_js2.credentials.createInsecure();
   const { ca, cert, key } = certificates.pems;
   const verification = verifiedServer(ca, checkServerName);
@@ -20836,7 +21377,6 @@ var MixedCalls = class {
     return calls.stream(to, method, {
       message: (reply) => replies.message(reply),
       drained: () => replies.drained?.(),
-      fellBack: () => replies.fellBack?.(),
       closed: (error) => {
         this.#failed(to, calls, error);
         replies.closed(error);
@@ -20868,6 +21408,57 @@ var MixedCalls = class {
     if (error instanceof UnreachableError && (calls === this.plain || error.isTlsMismatch)) {
       this.#hasTls.delete(to);
     }
+  }
+};
+
+// core/rpc/certificate_dates.ts
+var import_node_tls2 = __toESM(require("node:tls"));
+var PROBE_TIMEOUT_MS = 2e3;
+var FRESH_MS = 2e3;
+var CertificateDates = class {
+  clock;
+  #probes;
+  constructor(clock) {
+    this.clock = clock;
+    this.#probes = /* @__PURE__ */ new Map();
+  }
+  /** Resolves with the error of a call to this address, or with a better one that names the date. */
+  async explain(error, address) {
+    if (!(error instanceof UnreachableError && error.absence === NOT_SIGNED)) return error;
+    const nowMs = this.clock.monotonicMs();
+    for (const [each, { atMs }] of this.#probes) if (nowMs - atMs > FRESH_MS) this.#probes.delete(each);
+    const probe = this.#probes.get(address) ?? {
+      atMs: nowMs,
+      problem: this.#probe(address)
+    };
+    this.#probes.set(address, probe);
+    const problem = await probe.problem;
+    return problem === void 0 ? error : refusedCertificate(address, problem);
+  }
+  /** Reads the certificate without verifying it. So the connection shows no identity, and carries no data. */
+  #probe(address) {
+    const { promise, resolve } = Promise.withResolvers();
+    const options = {
+      servername: SERVER_NAME,
+      ALPNProtocols: [
+        "h2"
+      ],
+      rejectUnauthorized: false
+    };
+    const socket = import_node_tls2.default.connect({
+      ...splitAddress(address),
+      ...options
+    });
+    socket.once("secureConnect", () => resolve(wrongDateAt(socket)));
+    for (const event of [
+      "error",
+      "close"
+    ]) socket.on(event, () => resolve(void 0));
+    const cancel = this.clock.after(PROBE_TIMEOUT_MS, () => resolve(void 0));
+    return promise.finally(() => {
+      cancel();
+      socket.destroy();
+    });
   }
 };
 
@@ -20908,11 +21499,13 @@ var RpcClient = class {
    * is listed under the address with a suffix.
    */
   #channels;
+  #dates;
   #closed;
   constructor(options) {
     this.options = options;
     this.#channels = /* @__PURE__ */ new Map();
     this.#closed = false;
+    this.#dates = new CertificateDates(options.clock);
     options.certificates?.onChange(() => {
       for (const channel of this.#channels.values()) channel.closeWhenIdle();
       this.#channels.clear();
@@ -20921,9 +21514,9 @@ var RpcClient = class {
   async call(to, method, request, timeoutMs) {
     const channel = this.#channelTo(to, method.path);
     const bytes = asBuffer(encodeMessage(method.encodeRequest, request));
-    const reply = await channel.call(method.path, bytes, timeoutMs).catch((error) => {
+    const reply = await channel.call(method.path, bytes, timeoutMs).catch(async (error) => {
       this.#dropIfStuck(channel);
-      throw error;
+      throw await this.#dates.explain(error, to);
     });
     try {
       return method.decodeReply(asBytes(reply));
@@ -20991,7 +21584,7 @@ var ClientStream = class {
         this.#cancelOpenTimer();
         replies.closed(this.#reason ?? error);
       }
-    }, () => this.#guard(() => replies.fellBack?.()));
+    });
     const checkOpen = () => {
       if (channel.mayBeQueued(method.path)) {
         this.#cancelOpenTimer = channel.clock.after(OPEN_TIMEOUT_MS, checkOpen);
@@ -21032,17 +21625,26 @@ var ClientStream = class {
 
 // core/client/connect.ts
 function connect(addresses, options = {}) {
-  const { tls: tls2 = environment("KV_TLS"), logLevel = "warn", transition, ...others } = options;
+  const { tls: tls3 = environment("KV_TLS"), logLevel = "warn", transition, login, ...others } = options;
   const log = stderrLog(logLevel, "kv");
-  const certificates = certificatesIn(tls2, {
+  const certificates = certificatesIn(tls3, {
     clock: systemClock,
     log
   }, transition);
-  return openClient(addresses, {
-    ...others,
-    log,
-    certificates
-  }, clientTransport);
+  try {
+    const credentials2 = login && credentialsOf(login, certificates && {
+      isServer: certificates.namesServer
+    });
+    return openClient(addresses, {
+      ...others,
+      ...credentials2,
+      log,
+      certificates
+    }, clientTransport);
+  } catch (error) {
+    certificates?.close();
+    throw error;
+  }
 }
 
 // core/client/package/errors.ts
@@ -21054,7 +21656,7 @@ var KvError2 = class extends Error {
     super(message, options), this.code = code, this.outcome = outcome, this.name = "KvError";
   }
 };
-function invalid3(message, options) {
+function invalid4(message, options) {
   return new KvError2("invalid", "not done", message, options);
 }
 function publicError(error, signal) {
@@ -21097,7 +21699,7 @@ function bytesOfName(name) {
   ];
   return Uint8Array.from(name.split(ESCAPE).flatMap(bytesOf2));
 }
-function nameOf(key) {
+function nameOf2(key) {
   const text = decoder2.decode(key);
   if (!text.includes("\uFFFD")) return text;
   let name = "";
@@ -21116,27 +21718,27 @@ function checkedKey(key, what) {
   if (typeof key === "string") {
     if (key.isWellFormed()) return key;
     const bytes = bytesOfName(key);
-    if (nameOf(bytes) === key) return bytes;
-    throw invalid3(`${what} has a lone surrogate, which UTF-8 cannot encode`);
+    if (nameOf2(bytes) === key) return bytes;
+    throw invalid4(`${what} has a lone surrogate, which UTF-8 cannot encode`);
   }
   if (ArrayBuffer.isView(key) && tagOf(key) === "Uint8Array") return new Uint8Array(viewOf(key, what));
-  throw invalid3(`${what} must be a string or a Uint8Array, not ${describe2(key)}`);
+  throw invalid4(`${what} must be a string or a Uint8Array, not ${describe2(key)}`);
 }
 function checkNoTicket(full) {
   if (typeof full !== "string" && isTicket(full)) {
-    throw invalid3("this key is reserved for the queue of a lock");
+    throw invalid4("this key is reserved for the queue of a lock");
   }
 }
 function checkedText(text, what) {
-  if (typeof text !== "string") throw invalid3(`${what} must be a string, not ${describe2(text)}`);
-  if (!text.isWellFormed()) throw invalid3(`${what} has a lone surrogate, which UTF-8 cannot encode`);
+  if (typeof text !== "string") throw invalid4(`${what} must be a string, not ${describe2(text)}`);
+  if (!text.isWellFormed()) throw invalid4(`${what} has a lone surrogate, which UTF-8 cannot encode`);
   return text;
 }
 function viewOf(source, what) {
   try {
     return ArrayBuffer.isView(source) ? new Uint8Array(source.buffer, source.byteOffset, source.byteLength) : new Uint8Array(source, 0, source.byteLength);
   } catch (cause) {
-    throw invalid3(`${what} is a detached buffer: its bytes were transferred elsewhere`, {
+    throw invalid4(`${what} is a detached buffer: its bytes were transferred elsewhere`, {
       cause
     });
   }
@@ -21163,7 +21765,7 @@ var Namespace = class {
   key(key) {
     const checked = checkedKey(key, "the key");
     return {
-      name: typeof checked === "string" ? checked : nameOf(checked),
+      name: typeof checked === "string" ? checked : nameOf2(checked),
       full: this.full(checked)
     };
   }
@@ -21171,9 +21773,32 @@ var Namespace = class {
    * Converts a key as the cluster stores it into the string that the caller sees, without the client's `prefix` option.
    */
   nameOf(full) {
-    return nameOf(full.subarray(this.#bytes.length));
+    return nameOf2(full.subarray(this.#bytes.length));
   }
 };
+
+// core/client/election.ts
+async function leaderOf(client, name, options) {
+  const found = await client.get(name, options);
+  return found && checkedLeader(name, found);
+}
+async function* leadersOf(client, name, options) {
+  let isFirst2 = true;
+  let token;
+  for await (const change of client.watch(name, options)) {
+    if (change.type === "gap" || change.type === "ready" && !isFirst2) continue;
+    const leader = change.type === "put" ? checkedLeader(name, change) : void 0;
+    if (isFirst2 || leader?.token !== token) yield leader;
+    isFirst2 = false;
+    token = leader?.token;
+  }
+}
+function checkedLeader(name, found) {
+  const leader = leaderIn(found);
+  if (leader !== void 0) return leader;
+  const what = `the key ${JSON.stringify(name)} holds a plain lock or value, not an election`;
+  throw new KvError("refused", `${what}: give the election a name of its own`);
+}
 
 // core/client/package/entry.ts
 var decoder3 = new TextDecoder("utf-8", {
@@ -21223,6 +21848,18 @@ var Entry = class {
     };
   }
 };
+function publicLeader({ token, value }) {
+  const entry = new Entry("", {
+    value,
+    version: token
+  });
+  return {
+    token,
+    bytes: entry.bytes,
+    text: () => entry.text(),
+    json: () => entry.json()
+  };
+}
 function changeOf(change, namespace) {
   if (change.type === "ready" || change.type === "gap") return {
     type: change.type
@@ -21270,6 +21907,7 @@ var TYPES = {
     isSignal
   ],
   ttlMs: NUMBER,
+  keepTtl: BOOLEAN,
   ifVersion: NUMBER,
   ifAbsent: BOOLEAN,
   waitMs: NUMBER,
@@ -21279,10 +21917,14 @@ var TYPES = {
   ],
   limit: NUMBER,
   keysOnly: BOOLEAN,
+  reverse: BOOLEAN,
   partial: BOOLEAN,
   prefix: STRING,
   tls: STRING,
   token: STRING,
+  user: STRING,
+  password: STRING,
+  db: NUMBER,
   logLevel: [
     `one of ${LOG_LEVELS.join(", ")}`,
     (value) => LOG_LEVELS.includes(value)
@@ -21302,6 +21944,9 @@ var ACCEPTED = {
     "prefix",
     "tls",
     "token",
+    "user",
+    "password",
+    "db",
     "logLevel",
     "pingPeriodMs"
   ],
@@ -21309,6 +21954,7 @@ var ACCEPTED = {
   getMany: CALL,
   put: [
     "ttlMs",
+    "keepTtl",
     "ifAbsent",
     "ifVersion",
     ...CALL
@@ -21322,6 +21968,15 @@ var ACCEPTED = {
     "ttlMs",
     ...CALL
   ],
+  ttl: CALL,
+  expire: [
+    "ifVersion",
+    ...CALL
+  ],
+  persist: [
+    "ifVersion",
+    ...CALL
+  ],
   transact: CALL,
   "tx.get": [],
   "tx.put": [
@@ -21332,6 +21987,7 @@ var ACCEPTED = {
     "after",
     "limit",
     "keysOnly",
+    "reverse",
     "partial",
     ...CALL
   ],
@@ -21340,29 +21996,47 @@ var ACCEPTED = {
   watch: [
     "signal"
   ],
+  resumeWatch: [
+    "signal"
+  ],
   lock: [
     "ttlMs",
     "waitMs",
     ...CALL
+  ],
+  elect: [
+    "ttlMs",
+    "waitMs",
+    ...CALL
+  ],
+  leader: CALL,
+  watchLeader: [
+    "signal"
   ]
 };
 var READS = [
   "get",
   "tx.get",
   "getMany",
+  "ttl",
   "list",
   "count",
-  "watch"
+  "watch",
+  "resumeWatch",
+  "leader",
+  "watchLeader"
 ];
 var LIKE_TTL = /\bttl|ttl(ms|s|secs?|seconds)?$|expir|\b(lease|life(time|span|\b)|retention|(delete|remove|evict) ?(after|at|in)\b)|max ?age|time ?to ?live|\b(valid|keep|live) ?(for|until)|^(e|p)x( ?at)?$|^(exp|until|duration|seconds|ephemeral)\b/;
 var LIKE_CONDITION = /^(if|unless|only ?if)( |$|absent|version|match|none|not|exist|present|missing|value|eq|ne)|^(prev|expect|compare|check|cas\b)|\b(if|unless)\b|condition|overwrite|exist|absent|^(create|update|insert) ?only$|^(nx|xx|gt|lt|etag|e tag|version|versionstamp|rev|(mod )?revision|create|exclusive|replace|upsert|when|where)$/;
+var LIKE_DATA = /^(db|database|select|namespace|(key )?prefix|host(name)?s?|port|ur[il]|addr(ess(es)?)?|endpoints?)$|^(db|database) /;
+var LIKE_LOGIN = /^(user( ?name)?|login|pass(wd)?|pwd|auth|credentials?|(auth |access )?token|tls|ssl)$|password/;
 var warned = /* @__PURE__ */ new Set();
 var WARNINGS_MAX = 100;
 var NAME_LENGTH_MAX = 60;
 function checkedOptions(method, given, log) {
   if (given === void 0) return {};
   if (tagOf(given) !== "Object" || isSignal(given)) {
-    throw invalid3(`the options of ${method} must be an object, not ${describe2(given)}`);
+    throw invalid4(`the options of ${method} must be an object, not ${describe2(given)}`);
   }
   const source = given;
   const accepted = ACCEPTED[method];
@@ -21374,7 +22048,7 @@ function checkedOptions(method, given, log) {
     const value = source[name];
     if (value === void 0 || value === null && name === "signal") continue;
     const [description, matches] = TYPES[name];
-    if (!matches(value)) throw invalid3(`the option ${name} must be ${description}, not ${describe2(value)}`);
+    if (!matches(value)) throw invalid4(`the option ${name} must be ${description}, not ${describe2(value)}`);
     options[name] = value;
   }
   return options;
@@ -21386,7 +22060,9 @@ function reportUnknown(method, name, log) {
   const known2 = ACCEPTED[method].length === 0 ? "It takes none" : `Its options are ${ACCEPTED[method].join(", ")}`;
   const isHarmless = READS.includes(method) && Object.hasOwn(TYPES, name);
   const kind = LIKE_TTL.test(words) ? "a TTL" : LIKE_CONDITION.test(words) ? "a condition" : void 0;
-  if (kind !== void 0 && !isHarmless) throw invalid3(`${what}, and will not ignore ${kind}. ${known2}`);
+  if (kind !== void 0 && !isHarmless) throw invalid4(`${what}, and will not ignore ${kind}. ${known2}`);
+  const choice = LIKE_DATA.test(words) ? "data" : LIKE_LOGIN.test(words) ? "login" : void 0;
+  if (choice !== void 0) throw invalid4(`${what}, and will not ignore a choice of ${choice}. ${known2}`);
   if (warned.has(what) || warned.size >= WARNINGS_MAX) return;
   warned.add(what);
   log("warn", `${what}, and ignores it. ${known2}`);
@@ -21415,12 +22091,12 @@ function encodeValue(value) {
     if (isBinary(value)) return viewOf(value, "the value");
     const json = JSON.stringify(value, refuseLoss());
     if (json === void 0) {
-      throw invalid3("the value cannot be stored: it is undefined, or its toJSON returns that");
+      throw invalid4("the value cannot be stored: it is undefined, or its toJSON returns that");
     }
     return json;
   } catch (cause) {
     if (cause instanceof KvError2) throw cause;
-    throw invalid3(`the value cannot be stored as JSON: ${messageOf(cause).split("\n")[0]}`, {
+    throw invalid4(`the value cannot be stored as JSON: ${messageOf(cause).split("\n")[0]}`, {
       cause
     });
   }
@@ -21437,7 +22113,7 @@ function refuseLoss() {
     if (loss === void 0) return value;
     const where = isRoot2 ? "it" : Array.isArray(this) ? `element ${name} of an array in it` : `its property ${JSON.stringify(name.slice(0, PROPERTY_NAME_MAX))}`;
     const hint = HINTS[tagOf(value)] ?? (isBinary(value) ? "Store bytes as a value of their own, or in base64" : "Convert it first");
-    throw invalid3(`the value cannot be stored: ${where} is ${loss}, which JSON does not preserve. ${hint}`);
+    throw invalid4(`the value cannot be stored: ${where} is ${loss}, which JSON does not preserve. ${hint}`);
   };
 }
 function lossOf(value, isElement) {
@@ -21520,7 +22196,7 @@ var ConnectedKv = class {
     return found && new Entry(name, found);
   }
   async getMany(keys, given) {
-    if (!Array.isArray(keys)) throw invalid3(`getMany takes an array of keys, not ${describe2(keys)}`);
+    if (!Array.isArray(keys)) throw invalid4(`getMany takes an array of keys, not ${describe2(keys)}`);
     const all = Array.from(keys, (key) => this.#namespace.key(key));
     const options = this.#options("getMany", given);
     const found = await this.#call(options, (client) => client.getMany(all.map(({ full }) => full), options));
@@ -21530,8 +22206,8 @@ var ConnectedKv = class {
     const { name, full } = this.#namespace.key(key);
     const options = withCondition(this.#options("put", given));
     checkNoTicket(full);
-    const encoded = encodeValue(value);
-    return await this.#write(name, full, options, (client) => client.put(full, encoded, options));
+    const encoded2 = encodeValue(value);
+    return await this.#write(name, full, options, (client) => client.put(full, encoded2, options));
   }
   async delete(key, given) {
     const { name, full } = this.#namespace.key(key);
@@ -21541,11 +22217,36 @@ var ConnectedKv = class {
   async add(key, by = 1, given) {
     const { full } = this.#namespace.key(key);
     const options = this.#options("add", given);
-    if (typeof by !== "number") throw invalid3(`the amount to add must be an integer, not ${describe2(by)}`);
+    if (typeof by !== "number") throw invalid4(`the amount to add must be an integer, not ${describe2(by)}`);
     return (await this.#call(options, (client) => client.add(full, by, options))).sum;
   }
+  async ttl(key, given) {
+    const { full } = this.#namespace.key(key);
+    const options = this.#options("ttl", given);
+    if (full.length === 0) throw invalid4("the key is empty: a key has at least 1 byte");
+    const info = await this.#call(options, (client) => client.databases.describe(0, full, options));
+    return info && (info.ttlMs ?? Infinity);
+  }
+  async expire(key, ttlMs, given) {
+    if (typeof ttlMs !== "number") throw invalid4(`ttlMs must be a number, not ${describe2(ttlMs)}`);
+    return await this.#setTtl(key, ttlMs, this.#options("expire", given));
+  }
+  async persist(key, given) {
+    return await this.#setTtl(key, void 0, this.#options("persist", given));
+  }
+  #setTtl(key, ttlMs, options) {
+    const { name, full } = this.#namespace.key(key);
+    checkNoTicket(full);
+    return this.#write(name, full, options, async (client) => {
+      const result = await client.expire(full, ttlMs, withCondition(options));
+      return result.outcome === "not-found" ? {
+        ...result,
+        outcome: "condition-failed"
+      } : result;
+    });
+  }
   async transact(work, given) {
-    if (typeof work !== "function") throw invalid3(`transact takes a function, not ${describe2(work)}`);
+    if (typeof work !== "function") throw invalid4(`transact takes a function, not ${describe2(work)}`);
     const options = this.#options("transact", given);
     return await this.#call(options, (client) => client.transact((tx) => work(publicTransaction(tx, this.#namespace, this.#ports.log, options.signal)), options));
   }
@@ -21591,36 +22292,55 @@ var ConnectedKv = class {
     return await this.#call(options, (client) => client.deleteAll(full, options));
   }
   watch(what, given) {
-    const checked = deferErrors(() => {
-      const isPrefix = tagOf(what) === "Object" && "prefix" in what;
-      const target = isPrefix ? {
-        prefix: this.#full(what.prefix, "the prefix")
-      } : this.#namespace.key(what).full;
+    return this.#follow(() => {
+      const target = this.#watched(what);
+      const { signal } = this.#options("watch", given);
+      const open = (client, signal2) => mapped(client.watch(target, {
+        signal: signal2
+      }), (change) => changeOf(change, this.#namespace));
       return {
-        target,
-        signal: this.#options("watch", given).signal
+        open,
+        signal
       };
     });
+  }
+  resumeWatch(what, cursor2, given) {
+    return this.#follow(() => {
+      const target = this.#watched(what);
+      const text = checkedText(cursor2 ?? "", "the cursor");
+      const open = (client, signal) => mapped(client.resumeWatch(target, text, {
+        signal
+      }), (event) => event.type === "reset" || event.type === "cursor" ? event : changeOf(event, this.#namespace));
+      return {
+        open,
+        signal: this.#options("resumeWatch", given).signal
+      };
+    });
+  }
+  #watched(what) {
+    const isPrefix = tagOf(what) === "Object" && "prefix" in what;
+    return isPrefix ? {
+      prefix: this.#full(what.prefix, "the prefix")
+    } : this.#namespace.key(what).full;
+  }
+  /** Checks the arguments of a watch now, by `check`, and returns its events. The watch starts at the first `next`. */
+  #follow(check) {
     const stop = new AbortController();
-    const changes = this.#watch(checked, stop);
-    const finish = changes.return.bind(changes);
-    changes.return = (value) => {
+    const events = this.#events(deferErrors(check), stop);
+    const finish = events.return.bind(events);
+    events.return = (value) => {
       stop.abort();
       return finish(value);
     };
-    return changes;
+    return events;
   }
-  async *#watch(checked, stop) {
-    const { target, signal } = checked();
+  async *#events(checked, stop) {
+    const { open, signal } = checked();
     const { client, end: end2 } = this.#use();
     onAbort(stop.signal, end2);
     const unsubscribe = onAbort(signal, () => stop.abort());
     try {
-      for await (const change of client.watch(target, {
-        signal: stop.signal
-      })) {
-        yield changeOf(change, this.#namespace);
-      }
+      for await (const event of open(client, stop.signal)) yield event;
     } catch (error) {
       throw publicError(error);
     } finally {
@@ -21628,9 +22348,46 @@ var ConnectedKv = class {
       end2();
     }
   }
+  async elect(name, value, given) {
+    const full = this.#electionKey(name);
+    const options = {
+      ...this.#options("elect", given),
+      value: bytesOf(encodeValue(value))
+    };
+    const { token, lost, release } = await this.#lock(full, options);
+    return {
+      token,
+      lost,
+      resign: release,
+      [Symbol.asyncDispose]: release
+    };
+  }
+  async leader(name, given) {
+    const full = this.#electionKey(name);
+    const options = this.#options("leader", given);
+    const leader = await this.#call(options, (client) => leaderOf(client, full, options));
+    return leader && publicLeader(leader);
+  }
+  watchLeader(name, given) {
+    return this.#follow(() => {
+      const full = this.#electionKey(name);
+      const open = (client, signal) => mapped(leadersOf(client, full, {
+        signal
+      }), (leader) => leader && publicLeader(leader));
+      return {
+        open,
+        signal: this.#options("watchLeader", given).signal
+      };
+    });
+  }
+  #electionKey(name) {
+    return this.#namespace.prefix + checkedText(name, "the name of an election");
+  }
   async lock(name, given) {
     const full = this.#namespace.prefix + checkedText(name, "the name of a lock");
-    const options = this.#options("lock", given);
+    return await this.#lock(full, this.#options("lock", given));
+  }
+  async #lock(full, options) {
     const { client, end: end2 } = this.#use(options.signal);
     const scope = new Scope(this.#closing.signal, options.signal);
     try {
@@ -21756,6 +22513,9 @@ var ConnectedKv = class {
     this.#client = void 0;
   }
 };
+async function* mapped(items, convert) {
+  for await (const item of items) yield convert(item);
+}
 function withCondition(options) {
   if (options.ifVersion !== 0) return options;
   const { ifVersion: _, ...others } = options;
@@ -21777,13 +22537,25 @@ function deferErrors(check) {
 
 // core/client/package.ts
 function connect2(addresses, options) {
-  const { prefix = "", ...others } = checkedOptions("connect", options, stderrLog("warn", "kv"));
+  const checked = checkedOptions("connect", options, stderrLog("warn", "kv"));
+  const { prefix = "", db = 0, user, password, token, ...others } = checked;
+  if (db !== 0) {
+    throw invalid4(`this client works only on database 0, not ${db}: use the option prefix to keep data apart, or a Redis client`);
+  }
   const named = addressList(addresses);
   const ports = {
     clock: systemClock,
     log: stderrLog(others.logLevel ?? "warn", "kv")
   };
-  return new ConnectedKv(() => connect(named, others), checkedText(prefix, "the option prefix"), ports);
+  const open = () => connect(named, {
+    ...others,
+    login: {
+      user,
+      password,
+      token
+    }
+  });
+  return new ConnectedKv(open, checkedText(prefix, "the option prefix"), ports);
 }
 function addressList(addresses) {
   if (addresses === void 0 || addresses === null) return void 0;
@@ -21793,7 +22565,7 @@ function addressList(addresses) {
   for (const each of all) {
     if (typeof each === "string") continue;
     const hint = typeof each === "object" ? ". Options are the second argument" : "";
-    throw invalid3(`an address must be a string such as "10.0.0.1:9666", not ${describe2(each)}${hint}`);
+    throw invalid4(`an address must be a string such as "10.0.0.1:9666", not ${describe2(each)}${hint}`);
   }
   return all.join(",");
 }

@@ -35,6 +35,15 @@ export interface ConnectOptions {
    * variable KV_TOKEN.
    */
   readonly token?: string;
+  /** The user to log in as, with `password`. It needs TLS, and is refused without. */
+  readonly user?: string;
+  /**
+   * The password of `user`, or else of the server. Without TLS, its default is the environment variable
+   * KV_REDIS_PASSWORD.
+   */
+  readonly password?: string;
+  /** The Redis database. This client works only on database 0, and refuses any other. */
+  readonly db?: number;
   /** The least severe messages that the client writes to standard error. Default: "warn". */
   readonly logLevel?: "debug" | "info" | "warn" | "error";
 }
@@ -65,6 +74,8 @@ export interface Write extends Call {
 export interface Put extends Write {
   /** The key expires after this duration: at most 100 years. A put without it removes an earlier TTL. */
   readonly ttlMs?: number;
+  /** Leave the key's expiry as it is. It cannot be combined with `ttlMs`. */
+  readonly keepTtl?: boolean;
 }
 
 export interface List extends Call {
@@ -74,6 +85,8 @@ export interface List extends Call {
   readonly limit?: number;
   /** Leave the values empty. */
   readonly keysOnly?: boolean;
+  /** List from the highest key down. `after` then starts below its key. */
+  readonly reverse?: boolean;
 }
 
 /** A key with its value. */
@@ -124,6 +137,14 @@ export type Change =
     readonly expired: boolean;
   };
 
+/**
+ * A further event of `resumeWatch`. "cursor": store it with the effects of the events so far. "reset": drop the stored
+ * cursor and all keys; the whole state follows, up to "ready".
+ */
+export type WatchMark =
+  | { readonly type: "reset"; readonly reason: "no-cursor" | "too-old" | "other-cluster" }
+  | { readonly type: "cursor"; readonly cursor: string };
+
 /** A lock that is held until `release`, or the end of an `await using`. */
 export interface Lock extends AsyncDisposable {
   /**
@@ -138,6 +159,18 @@ export interface Lock extends AsyncDisposable {
    * with its TTL.
    */
   release(): Promise<void>;
+}
+
+/** The lead of an election, which lasts until `resign`, or the end of an `await using`. */
+export interface Leadership extends Pick<Lock, "token" | "lost">, AsyncDisposable {
+  /** Hands the lead to the next candidate. Like the `release` of a lock, it never rejects. */
+  resign(): Promise<void>;
+}
+
+/** The leader of an election, with the value that it has given. */
+export interface Leader extends Pick<Entry, "bytes" | "text" | "json"> {
+  /** The fencing token of its {@link Leadership}. */
+  readonly token: number;
 }
 
 /** The argument of a transaction's function. It is valid until the function returns; after that every method throws. */
@@ -176,6 +209,13 @@ export interface Kv extends AsyncDisposable {
    */
   add(key: Key, by?: number, options?: Call & Pick<Put, "ttlMs">): Promise<number>;
 
+  /** The remaining TTL of a key of any type, in milliseconds: Infinity if it has none, undefined if the key is missing. */
+  ttl(key: Key, options?: Call): Promise<number | undefined>;
+  /** Gives a key a new TTL, and with it a new version. The result is not `ok` if the key has no value. */
+  expire(key: Key, ttlMs: number, options?: Omit<Write, "ifAbsent">): Promise<Written>;
+  /** Removes the TTL of a key, which gets a new version. The result is not `ok` if the key has no value. */
+  persist(key: Key, options?: Omit<Write, "ifAbsent">): Promise<Written>;
+
   /**
    * Runs the function as one transaction over any keys, and resolves with its result. All of its writes are applied, once, or
    * none. Transactions are strictly serializable, with each other and with all other calls.
@@ -210,6 +250,15 @@ export interface Kv extends AsyncDisposable {
    * restarts, and throws if it cannot go on. `signal` ends it without an error.
    */
   watch(what: Key | { readonly prefix: Key }, options?: Pick<Call, "signal">): AsyncIterable<Change>;
+  /**
+   * A watch that a restarted program continues: it reports cursors, and begins with the changes after `cursor`, deletes
+   * included. Without a cursor, or if the cluster cannot continue from it, it reports "reset" and the whole state.
+   */
+  resumeWatch(
+    what: Key | { readonly prefix: Key },
+    cursor?: string,
+    options?: Pick<Call, "signal">,
+  ): AsyncIterable<Change | WatchMark>;
 
   /**
    * Waits for the lock, and renews it until the release. Waiters get it in the order of arrival. If the holder stops renewing,
@@ -217,6 +266,13 @@ export interface Kv extends AsyncDisposable {
    * the code "unavailable".
    */
   lock(name: string, options?: Call & Pick<Put, "ttlMs"> & { readonly waitMs?: number }): Promise<Lock>;
+
+  /** Stands in an election with a value, and resolves once it leads. Order and options are those of {@link lock}. */
+  elect(name: string, value: Value, options?: Parameters<Kv["lock"]>[1]): Promise<Leadership>;
+  /** The present leader of an election, or undefined if nobody leads. */
+  leader(name: string, options?: Call): Promise<Leader | undefined>;
+  /** Reports the present leader and then each new one, and undefined whenever nobody leads. It ends like a watch. */
+  watchLeader(name: string, options?: Pick<Call, "signal">): AsyncIterable<Leader | undefined>;
 
   /**
    * Closes the client, and rejects all calls in flight. Held locks are no longer renewed, and expire. Without `close`,
