@@ -114,7 +114,7 @@ export async function runServer(context: Context): Promise<number> {
       await files.savePoints.saveAtStop();
     }
   } catch (error) {
-    if (!(error instanceof DrainedError)) throw error;
+    if (!(error instanceof DrainedError)) throw lossAtStop() ?? error;
     await server.stop();
     supervisor.drained();
     await idle(plan, error, ended);

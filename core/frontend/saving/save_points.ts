@@ -4,6 +4,7 @@ import { Changes } from "./changes.ts";
 import { save, Saves } from "./saves.ts";
 import type { Server } from "../session.ts";
 import type { SaveWish } from "../snapshots.ts";
+import { KvError } from "../../platform/errors.ts";
 import type { Cancel } from "../../platform/ports.ts";
 import { duration } from "../../platform/quantities.ts";
 import { Trouble } from "../../platform/troubles.ts";
@@ -56,7 +57,11 @@ export class SavePoints {
       (wish === "default" ? parameters.get("save").length > 0 : wish === "save");
   }
 
-  /** Saves for the last time. The clients must be gone. It logs a failure, and does not reject. */
+  /**
+   * Saves for the last time. The writes must have ended.
+   *
+   * @throws KvError `refused` if the file was not saved
+   */
   async saveAtStop(): Promise<void> {
     const { server, server: { process: { dumpFile }, world: { log } } } = this;
     this.stop();
@@ -64,7 +69,11 @@ export class SavePoints {
     if (this.#saves.count > 0 && dumpFile?.savedMs && server.shared(Changes).isNone(server)) return;
     log("info", "saving the RDB file before the stop");
     if (await this.#attempt()) return;
-    log("error", "the RDB file lacks the last writes, so do not start Redis on it. kv itself has them all");
+    throw new KvError(
+      "refused",
+      "the save at the stop has failed, so the RDB file lacks the last writes: do not start Redis on it. " +
+        "kv itself has them all. Remove the cause that the log names, start kv, and send SAVE",
+    );
   }
 
   #check(): void {

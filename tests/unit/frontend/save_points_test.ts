@@ -1,10 +1,11 @@
 /** When a server saves its RDB file by itself. */
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertRejects } from "@std/assert";
 import { FrontWorld, settled } from "./front_world.ts";
 import { saveFields } from "../../../core/frontend/commands/save.ts";
 import { ParameterStore } from "../../../core/frontend/config/store.ts";
 import { SavePoints } from "../../../core/frontend/saving/save_points.ts";
+import { KvError } from "../../../core/platform/errors.ts";
 import { troublesOf } from "../../../core/platform/troubles.ts";
 
 /** A server with these save points, whose saves last until the test ends them. */
@@ -127,4 +128,10 @@ Deno.test("save points: a stop saves if Redis would, unless a save has just had 
     await stopped;
     assertEquals(saves.length, count);
   }
+});
+
+Deno.test("save points: a stop fails if its save does", async () => {
+  const { dumpFile, savePoints } = await saving("60 1");
+  dumpFile.save = () => Promise.reject(new Error("the disk is full"));
+  await assertRejects(() => savePoints.saveAtStop(), KvError, "do not start Redis on it");
 });
