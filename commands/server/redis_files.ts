@@ -10,24 +10,25 @@ import type { Server } from "../../core/frontend/session.ts";
 import { KEPT_SUFFIX } from "../../core/host/redis/kept_files.ts";
 import { OwnDumpFile } from "../../core/host/redis/snapshots.ts";
 import { leaveTombstone, presentLog, retireLog, tombstoneOf } from "../../core/host/server/append_log.ts";
-import { KnownFiles } from "../../core/host/server/known_files.ts";
+import { KnownFiles, type RedisFile, statsOf } from "../../core/host/server/known_files.ts";
 import { pathOf } from "../../core/host/server/plan.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
-import { messageOf } from "../../core/platform/errors.ts";
+import { KvError, messageOf, quietly } from "../../core/platform/errors.ts";
 import type { Cancel } from "../../core/platform/ports.ts";
 import type { ServerParts } from "../../core/server/parts.ts";
 import type { PendingFile } from "../../core/server/server.ts";
 
 /** A save leaves this many times `reserveBytes` free, so that writes have room while it runs. */
 const KEPT_RESERVES = 1.5;
-/** How often a server that follows a Redis looks whether it has begun to take writes. */
-const SWITCH_POLL_MS = 100;
 
 export class RedisFiles {
   readonly dumpFile: OwnDumpFile | undefined;
   readonly progress: LoadProgress = { totalBytes: 0, share: 0 };
   /** It is defined once the server serves clients. */
   savePoints: SavePoints | undefined;
+  readonly #failed = Promise.withResolvers<never>();
+  /** A promise that rejects if the server must end, because the log cannot be moved aside when a following ends. */
+  readonly failed = this.#failed.promise;
   readonly #known: KnownFiles;
   /** Whether this start begins a store with nothing but the keys of the RDB file, if there is one. */
   #equalsDump = false;
@@ -38,6 +39,7 @@ export class RedisFiles {
 
   /** @param connect opens a client with the server's own rights */
   constructor(private readonly plan: ServerContext, connect: () => Promise<Client>) {
+    this.failed.catch(() => {});
     const known = this.#known = new KnownFiles(plan.directory);
     const path = pathOf(plan, "dbfilename");
     this.dumpFile = path === undefined ? undefined : new OwnDumpFile(path, {
@@ -61,16 +63,23 @@ export class RedisFiles {
   }
 
   /** Implements `Sources.supersedeFiles`. */
-  async supersede({ node, clock }: ServerParts): Promise<void> {
+  async supersede({ node }: ServerParts): Promise<void> {
     const { parameters } = this.plan;
     if (this.#equalsDump) this.#savedRows = node.changedRows;
     if (this.#known.hasOrigin) parameters.assume({ save: DEFAULT_POINTS });
-    if (node.ring?.following === undefined) return await this.#tryToRetireLog();
-    // The log may be that of the followed Redis, which still writes it.
-    this.#stopWaiting = clock.every(SWITCH_POLL_MS, () => {
-      if (node.ring?.following !== undefined) return;
+    const knownStamp = await this.#stampOfKnownLog();
+    if (node.ring?.following === undefined) return await this.#retireLog(knownStamp);
+    // The log may be that of the followed Redis, which still writes it. The listener runs in the turn in which the
+    // node begins to take writes, so none comes before the move, or after a failed one.
+    this.#stopWaiting = node.ownership.onRing(({ following }) => {
+      if (following !== undefined) return;
       this.#stopWaiting?.();
-      void this.#tryToRetireLog();
+      try {
+        void this.#retireLog(knownStamp);
+      } catch (error) {
+        void node.endWrites();
+        this.#failed.reject(error);
+      }
     });
   }
 
@@ -80,32 +89,52 @@ export class RedisFiles {
     this.savePoints?.stop();
   }
 
-  async #tryToRetireLog(): Promise<void> {
-    try {
-      await this.#retireLog();
-    } catch (error) {
-      // A Redis could not write there either, and the next start tries again.
-      this.plan.io.err(
-        `warning: do not start Redis on its append-only log, which kv cannot move aside: ${messageOf(error)}`,
-      );
-    }
-  }
-
   /** Begins to obey the save points, as the clients of this front end are served. */
   startSaving(frontEnd: Server): void {
     this.savePoints = new SavePoints(frontEnd, this.#savedRows);
   }
 
-  async #retireLog(): Promise<void> {
-    const { plan, plan: { conf, io, parameters } } = this;
-    const log = presentLog(plan);
-    if (log === undefined) {
-      // Redis would pass over the RDB file, start empty, and then overwrite that file.
-      const hasFiles = this.#known.hasOrigin || parameters.get("save").length > 0;
-      if (conf.appendonly === "yes" && hasFiles && tombstoneOf(plan) === undefined) leaveTombstone(plan);
-    } else if (await this.#known.recognizes(log)) {
+  /** Returns the stamp of the present log, if the store knows its content. */
+  async #stampOfKnownLog(): Promise<string | undefined> {
+    const log = quietly(() => presentLog(this.plan));
+    if (log === undefined) return undefined;
+    const stamp = stampOf(log);
+    return await this.#known.recognizes(log) ? stamp : undefined;
+  }
+
+  /**
+   * Moves the log aside if it still has this stamp. That is done when the call returns, and it throws instead of
+   * rejecting. The promise resolves when the store has forgotten the log.
+   *
+   * @throws KvError `refused`
+   */
+  #retireLog(knownStamp: string | undefined): Promise<void> {
+    const { plan, plan: { io } } = this;
+    const log = quietly(() => presentLog(plan));
+    if (log === undefined) this.#blockEmptyStart();
+    if (log === undefined || stampOf(log) !== knownStamp) return Promise.resolve();
+    try {
       io.err(`Redis' append-only log will lack kv's writes, so it is kept as ${retireLog(plan, log)}`);
-      await this.#known.forget(log.path);
+    } catch (cause) {
+      const message = `kv cannot move Redis' append-only log ${log.path} aside: ${messageOf(cause)}. ` +
+        "Redis would start on it without kv's writes. Remove the cause, or move the log away, and start kv again";
+      throw new KvError("refused", message, {}, { cause });
+    }
+    // If this fails, a copy of the log that is put back is moved aside too.
+    return this.#known.forget(log.path).catch(() => {});
+  }
+
+  /** Leaves a tombstone where there is no log. Redis would pass over the RDB file, start empty, and then overwrite it. */
+  #blockEmptyStart(): void {
+    const { plan, plan: { conf, io, parameters } } = this;
+    const hasFiles = this.#known.hasOrigin || parameters.get("save").length > 0;
+    try {
+      if (conf.appendonly === "yes" && hasFiles && tombstoneOf(plan) === undefined) leaveTombstone(plan);
+    } catch (error) {
+      // A server must start with a full disk too. A Redis could not write there either, and the next start tries again.
+      io.err(
+        `warning: do not start Redis with appendonly yes, since it would start empty: ${messageOf(error)}`,
+      );
     }
   }
 
@@ -122,4 +151,9 @@ export class RedisFiles {
     // A server must start with a full disk too.
     if (origin !== undefined) await this.#known.noteOrigin(origin).catch(() => {});
   }
+}
+
+/** Returns the names, sizes and times of a log's files, which change whenever Redis writes to it. */
+function stampOf({ parts }: RedisFile): string {
+  return JSON.stringify(parts.map((part) => [part, statsOf(part).map(({ size, mtime }) => [size, mtime])]));
 }

@@ -104,7 +104,7 @@ export async function runServer(context: Context): Promise<number> {
     return server.failed;
   });
   try {
-    const wish = await Promise.race([ended, serving]);
+    const wish = await Promise.race([ended, serving, files.failed]);
     // A machine with peers must hand its work over at once.
     if (machine.isAlone && files.savePoints?.savesAtStop(wish)) {
       supervisor.saving();

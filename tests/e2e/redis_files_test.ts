@@ -108,3 +108,22 @@ filesTest("the save at a stop has every write that a native client got acknowled
   await stopped;
   assertEquals(await turns.redis("", `EXISTS key${acknowledged - 1}`), ":1");
 });
+
+filesTest("no write is taken beside a log that cannot be moved aside", async (turns) => {
+  const log = "--appendonly yes --appendfsync always";
+  await turns.redis(log, "SET day before");
+  // The tombstone is first written under this name.
+  const obstacle = `${turns.dir}/appendonlydir/appendonly.aof.manifest.new`;
+  Deno.mkdirSync(obstacle);
+  {
+    await using replica = new ServerMachine(turns.flags(`${log} --replicaof 127.0.0.1 ${freePort()}`));
+    await replica.ask("PING");
+    await replica.ask("REPLICAOF NO ONE", "SET day after").catch(() => {});
+    assertEquals(await replica.process.ended(), 6);
+    assertMatch(replica.process.err, /cannot move .*appendonlydir aside/);
+  }
+  await turns.expectRefusal(log, /cannot move .*appendonlydir aside/);
+  Deno.removeSync(obstacle);
+  assertEquals(await turns.kv(log, "EXISTS day"), ":0");
+  assert(existsSync(`${turns.dir}/appendonlydir.before-kv/appendonly.aof.1.incr.aof`));
+});
