@@ -132,7 +132,10 @@ export class FakeClient implements Client {
     scan: () => Promise.reject(new Error("only a front end scans")),
     sizes: () => Promise.reject(new Error("only a front end asks for sizes")),
     browse: () => Promise.resolve({ entries: [], next: undefined, failure: undefined }),
-    describe: () => Promise.resolve(undefined),
+    describe: async (db, key) => {
+      const found = db === 0 ? await this.get(key) : undefined;
+      return found && { ...found, key: bytes(key), type: "string", bytes: found.value.length };
+    },
     watch: (_db, what, options) => this.watch(what, options),
   };
   /** Thrown by the operations on these keys. */
