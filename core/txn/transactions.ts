@@ -182,6 +182,8 @@ export class Transactions {
     const owner = this.parts.ownership.ownerAt(slot);
     const served = this.of(owner);
     if (served === undefined) throw owner.readRefusal();
+    // A later unit of another node must be younger too, or it could borrow the pinned keys.
+    this.#channel.shareClock();
     return served.keepPlace();
   }
 

@@ -141,14 +141,14 @@ export class Presence {
   #isOverdue(nowMs: number, when: "at the close" | "later"): boolean {
     const { stall, place } = this.link;
     if (stall === undefined) return false;
+    if (place === "lost") return true;
     if (place === "kept" && stall.cause !== "outage") return false;
     const waitedMs = nowMs - stall.sinceMs;
     // A client that closes without having waited has not timed out, and Redis would run its command too.
     const hasGivenUp = stall.cause === "large command" && when === "at the close";
     if (hasGivenUp) return waitedMs >= OBSTRUCTED_MS_MAX;
-    // A standalone server has one queue, in which a later write cannot overtake. So a slow disk drops nothing there.
+    // A standalone server has one queue, so a slow disk holds up later writes as well, and drops nothing.
     if (this.server.hangGuard.placement === "standalone") return false;
-    if (place === "lost") return true;
     return waitedMs >= (stall.cause === "outage" ? OBSTRUCTED_MS_MAX : STALL_MS_MAX);
   }
 

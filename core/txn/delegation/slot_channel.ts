@@ -56,6 +56,7 @@ export class SlotChannel {
   /** The messages to send to each other node at the end of this turn. */
   #remote = new Map<Address, SlotMessage[]>();
   #flushes = 0;
+  #isClockDue = false;
   #isClosed = false;
 
   constructor(
@@ -70,6 +71,22 @@ export class SlotChannel {
     if (this.#queue.push(message) > 1) return;
     if (++this.#flushes % FLUSHES_PER_YIELD === 0) this.world.clock.after(0, () => this.#flush());
     else inMicrotask(() => this.#flush());
+  }
+
+  /** Sends this node's Lamport clock to all other owners at the end of the turn, also to those that get no message. */
+  shareClock(): void {
+    if (this.#isClockDue) return;
+    this.#isClockDue = true;
+    this.world.clock.afterTurn(() => {
+      this.#isClockDue = false;
+      const ring = this.ring();
+      if (ring === undefined) return;
+      for (const [slot, { owner }] of ring.slots.entries()) {
+        const address = sameRef(owner, this.self) ? undefined : ownerAddress(ring, slot);
+        if (address !== undefined && !this.#remote.has(address)) this.#remote.set(address, []);
+      }
+      this.#sendRemote();
+    });
   }
 
   close(): void {

@@ -160,6 +160,20 @@ export const ABANDONED_MUTANTS: readonly Mutant[] = [
       "a long MULTI loses the writes of clients that close behind it",
     ],
     [
+      "placeholder: a write that has lost its place runs",
+      "frontend/flow/presence.ts",
+      'if (place === "lost") return true;',
+      "",
+      LANDS,
+    ],
+    [
+      "placeholder: other nodes do not learn its age",
+      "txn/transactions.ts",
+      "this.#channel.shareClock();",
+      "",
+      LANDS,
+    ],
+    [
       "placeholder: it pins nothing",
       "txn/placeholder.ts",
       "pins.add(this, key, owner.slot);",

@@ -2,8 +2,11 @@
 
 import { assert, assertEquals } from "@std/assert";
 import type { Placement } from "../../../core/frontend/flow/hang_guard.ts";
+import { KvError } from "../../../core/platform/errors.ts";
 import { Upstream } from "../../../core/router/upstream.ts";
+import { Transactions } from "../../../core/txn/transactions.ts";
 import { Connection } from "../router/world.ts";
+import { intercept } from "../txn/spies.ts";
 import { leave, scene } from "./scene.ts";
 
 /** A cluster with slow commits, in which a large MULTI has the list `{a}held` for seconds. */
@@ -98,4 +101,32 @@ Deno.test("placeholder: a front end that falls silent frees the keys, and its wr
   };
   void new Connection(newRouter({ timeoutMs: 60_000 })).send("rpush q new");
   assertEquals(await listsAtEnd(), "multi; new");
+});
+
+Deno.test("placeholder: a standalone server drops the writes whose place is refused", async () => {
+  const { connect, listsAtEnd, stage } = await behindMulti("standalone");
+  using _ = intercept(Transactions.prototype, "keepPlace", () => {
+    throw new KvError("too-large", "no room for a placeholder");
+  });
+  leave(connect("rpush {a}held old", "rpush q old"));
+  await stage.pass(50);
+  connect("rpush q new");
+  assertEquals(await listsAtEnd(), "multi; new");
+});
+
+Deno.test("placeholder: a node whose Lamport clock is behind does not borrow a pinned key", async () => {
+  const { connect, listsAtEnd, stage } = await behindMulti("proxy", 13);
+  // A command runs at the lowest of its slots.
+  const lower = Array.from({ length: 200 }, (_, i) => `k${i}`).find((key) =>
+    stage.cluster.slotOf(key) < stage.cluster.slotOf("q") && stage.ownerOf(key) !== stage.ownerOf("q")
+  );
+  assert(lower !== undefined);
+  using _ = intercept(Transactions.prototype, "keepPlace", (proceed, { ages }, [slot]) => {
+    if (slot === stage.cluster.slotOf("q")) ages.heard(1_000_000);
+    return proceed();
+  });
+  leave(connect("rpush {a}held old", "rpush q old"));
+  await stage.pass(200);
+  connect(`eval "redis.call('rpush', KEYS[2], 'new')" 2 ${lower} q`);
+  assertEquals(await listsAtEnd(), "multi old; old new");
 });
