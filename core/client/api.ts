@@ -273,8 +273,14 @@ export type WatchMark =
   | { readonly type: "reset"; readonly reason: "no-cursor" | "too-old" | "other-cluster" }
   | { readonly type: "cursor"; readonly cursor: string };
 
+/** The options of the calls that list or describe keys. */
+interface ListingOptions extends CallOptions {
+  /** For the load of a followed Redis: do not reject while the cluster has only a part of its keys. */
+  readonly takesPartialCopy?: boolean;
+}
+
 /** The options of `Client.list`. `timeoutMs` applies to each page. */
-export interface ListOptions extends CallOptions {
+export interface ListOptions extends ListingOptions {
   /** Start after this key. */
   readonly after?: Key;
   /** The maximum number of entries. */
@@ -308,7 +314,7 @@ export interface Directory {
   readonly keys: number;
 }
 
-export interface BrowseOptions extends CallOptions {
+export interface BrowseOptions extends ListingOptions {
   /** Where the page starts: the `next` of the previous page. */
   readonly from?: Uint8Array | undefined;
   /**
@@ -324,7 +330,7 @@ export interface BrowseOptions extends CallOptions {
   readonly partial?: boolean;
 }
 
-export interface DescribeOptions extends CallOptions {
+export interface DescribeOptions extends ListingOptions {
   /**
    * Whether to return the value of a string. It is left out if its version is `knownVersion`: the caller has it
    * already.

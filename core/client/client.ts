@@ -212,6 +212,7 @@ class KvClient implements Client {
       collections,
       roots,
       reverse,
+      takesPartialCopy: options.takesPartialCopy,
       hides: isTicket,
     };
     return list(this.#context(options), range, settings, options.signal);

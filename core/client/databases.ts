@@ -104,6 +104,7 @@ export async function browse(
     separators,
     limit: Math.min(limit, LIMIT),
     values,
+    takesPartialCopy: options.takesPartialCopy,
   };
   const request = (slots: number[]) => ({ ...query, slots });
   const { parts, failure } = await askOwners(context, databases.browse, request, slots, deadlineMs);
@@ -130,11 +131,11 @@ export async function describe(
   context: CallContext,
   db: number,
   key: Uint8Array,
-  { value = false, knownVersion = 0 }: DescribeOptions,
+  { value = false, knownVersion = 0, takesPartialCopy }: DescribeOptions,
 ): Promise<KeyInfo | undefined> {
   const deadlineMs = deadlineOf(context);
   const slot = slotOfBytes((await waitForRing(context)).settings, key);
-  const request = () => ({ db, key, value, knownVersion });
+  const request = () => ({ db, key, value, knownVersion, takesPartialCopy });
   const { parts, failure } = await askOwners(context, databases.describe, request, [slot], deadlineMs);
   if (failure !== undefined) throw failure;
   const entry = parts[0]?.reply.entries[0];

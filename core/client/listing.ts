@@ -35,6 +35,7 @@ interface ListSettings {
   readonly collections?: boolean;
   readonly roots?: boolean;
   readonly reverse?: boolean;
+  readonly takesPartialCopy?: boolean | undefined;
   /** The slots to list. Default: all. */
   readonly slots?: readonly number[];
   /** Tells which keys to leave out of the list. They do not count against the limit. */
@@ -99,6 +100,7 @@ async function* mergedPages(
       ...settings.collections ? { types: true } : {},
       ...settings.roots ? { roots: true } : {},
       ...reverse ? { reverse } : {},
+      ...settings.takesPartialCopy ? { takesPartialCopy: true } : {},
     };
     const pages = await Promise.all(drained.map((cursor) => nextPages(context, cursor, query, deadlineMs)));
     failure ??= pages.find((page) => page.failure !== undefined)?.failure;

@@ -62,7 +62,7 @@ type ListedSlots = Pick<Ownership, "owned"> & Partial<Pick<Ownership, "ring">> &
 /**
  * Lists and counts the keys of the slots that this node owns. An expired key is included until its delete commits.
  * List and Count see database 0 only. A count includes collections; a list has them on request.
- * While the copy of a Redis is partial, only names are given out: by them its load finds the keys to replace.
+ * While the copy of a Redis is partial, only its load is answered, which looks for the keys to replace.
  */
 export class Lists {
   constructor(
@@ -84,7 +84,7 @@ export class Lists {
     await this.#sort(asked, call);
     await this.#settle(asked, from, until, call);
     await this.#confirm(asked);
-    if (!request.keysOnly) checkWholeCopy(this.slots.ring);
+    if (!request.takesPartialCopy) checkWholeCopy(this.slots.ring);
     const { entries, next } = this.#page(request, asked, from, until);
     const refused = this.#checkServing(asked);
     const given = entries.filter(({ slot }) => !refused.has(slot)).map(({ entry }) => entry);
@@ -117,7 +117,7 @@ export class Lists {
     await this.#sort(asked, call, request.db);
     await this.#settle(asked, browsing.span.from, browsing.span.until, call, request.db);
     await this.#confirm(asked);
-    if (request.values) checkWholeCopy(this.slots.ring);
+    if (!request.takesPartialCopy) checkWholeCopy(this.slots.ring);
     const page = this.#foldedPage(request, browsing, asked);
     const refused = this.#checkServing(asked);
     const entries: BrowsedEntry[] = [];
@@ -144,7 +144,7 @@ export class Lists {
     const asked = this.#owned([slot]);
     await this.#settle(asked, name, `${name}\0`, call, db);
     await this.#confirm(asked);
-    if (value) checkWholeCopy(this.slots.ring);
+    if (!request.takesPartialCopy) checkWholeCopy(this.slots.ring);
     const entries: BrowsedEntry[] = [];
     asked.attempt(slot, () => {
       const row = this.engine.rowInfo(slot, db, name);

@@ -1,6 +1,7 @@
 /** The real follower between a modelled Redis and a simulated cluster. */
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { keysIn } from "../../../core/bulk/listing.ts";
 import { Migration } from "../../sim/following/migration.ts";
 import { runFollowingSeed } from "../../sim/following/run.ts";
 import { messageOf } from "../../../core/platform/errors.ts";
@@ -97,6 +98,9 @@ Deno.test("following: a partial copy refuses every kind of read, under each writ
     () => client.get("a"),
     () => client.count(""),
     () => Array.fromAsync(client.list("")),
+    () => Array.fromAsync(client.list("", { keysOnly: true })),
+    () => client.databases.browse(0, ""),
+    () => client.databases.describe(0, "a"),
     () => client.databases.sizes({ estimate: false, flush: false }),
     () => client.snapshot({ clear: ignore, put: ignore, delete: ignore, setClocks: ignore }),
   ];
@@ -108,6 +112,8 @@ Deno.test("following: a partial copy refuses every kind of read, under each writ
       `${read}`,
     );
   }
+  const everything = { prefix: new Uint8Array(), db: undefined };
+  await migration.finish(Array.fromAsync(keysIn(parts, everything, { takesPartialCopy: true })));
   assert((await migration.finish(unfollow(parts)))?.isPartial);
   for (const read of reads) await migration.finish(read());
 });

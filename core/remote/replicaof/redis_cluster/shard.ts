@@ -166,7 +166,8 @@ export class ShardFollower implements Mirror {
     const page: ListedKey[] = [];
     let listed = 0;
     let held = 0;
-    for await (const each of keysIn(this.shared.replayer.parts, everything, { keysOnly: true })) {
+    const options = { keysOnly: true, takesPartialCopy: true };
+    for await (const each of keysIn(this.shared.replayer.parts, everything, options)) {
       if (this.#hasKey(readBinary(each.key))) page.push(each);
       if (++listed % PAGE_KEYS !== 0) continue;
       held += page.length;

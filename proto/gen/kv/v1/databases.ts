@@ -214,6 +214,8 @@ export interface BrowseRequest {
   limit: number;
   /** Include the values of strings. */
   values: boolean;
+  /** As in ListRequest. */
+  takesPartialCopy?: boolean | undefined;
 }
 
 export interface DescribeRequest {
@@ -223,6 +225,8 @@ export interface DescribeRequest {
   value: boolean;
   /** The caller has the value of this version, so it is not sent again. */
   knownVersion: number;
+  /** As in ListRequest. */
+  takesPartialCopy?: boolean | undefined;
 }
 
 /** As ListReply. */
@@ -1761,6 +1765,7 @@ function createBaseBrowseRequest(): BrowseRequest {
     separators: _m0.EMPTY_BYTES,
     limit: 0,
     values: false,
+    takesPartialCopy: undefined,
   };
 }
 
@@ -1788,6 +1793,9 @@ export const BrowseRequest = {
     }
     if (message.values !== false) {
       writer.uint32(56).bool(message.values);
+    }
+    if (message.takesPartialCopy !== undefined) {
+      writer.uint32(64).bool(message.takesPartialCopy);
     }
     return writer;
   },
@@ -1861,6 +1869,13 @@ export const BrowseRequest = {
 
           message.values = reader.bool();
           continue;
+        case 8:
+          if (tag !== 64) {
+            break;
+          }
+
+          message.takesPartialCopy = reader.bool();
+          continue;
       }
       reader.skip(tag);
     }
@@ -1870,7 +1885,7 @@ export const BrowseRequest = {
 };
 
 function createBaseDescribeRequest(): DescribeRequest {
-  return { db: 0, key: _m0.EMPTY_BYTES, value: false, knownVersion: 0 };
+  return { db: 0, key: _m0.EMPTY_BYTES, value: false, knownVersion: 0, takesPartialCopy: undefined };
 }
 
 export const DescribeRequest = {
@@ -1886,6 +1901,9 @@ export const DescribeRequest = {
     }
     if (message.knownVersion !== 0) {
       writer.uint32(32).uint64(message.knownVersion);
+    }
+    if (message.takesPartialCopy !== undefined) {
+      writer.uint32(40).bool(message.takesPartialCopy);
     }
     return writer;
   },
@@ -1924,6 +1942,13 @@ export const DescribeRequest = {
           }
 
           message.knownVersion = reader.uint64();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.takesPartialCopy = reader.bool();
           continue;
       }
       reader.skip(tag);

@@ -319,7 +319,11 @@ export interface ListRequest {
     | boolean
     | undefined;
   /** List from the highest key down. The reply's `next` is then the `until` of the next page. From ring level 10. */
-  reverse?: boolean | undefined;
+  reverse?:
+    | boolean
+    | undefined;
+  /** For the load of a followed Redis, which looks for keys to replace: list them even while the copy is partial. */
+  takesPartialCopy?: boolean | undefined;
 }
 
 export interface ListedEntry {
@@ -2460,6 +2464,7 @@ function createBaseListRequest(): ListRequest {
     withoutWaiters: undefined,
     roots: undefined,
     reverse: undefined,
+    takesPartialCopy: undefined,
   };
 }
 
@@ -2493,6 +2498,9 @@ export const ListRequest = {
     }
     if (message.reverse !== undefined) {
       writer.uint32(72).bool(message.reverse);
+    }
+    if (message.takesPartialCopy !== undefined) {
+      writer.uint32(80).bool(message.takesPartialCopy);
     }
     return writer;
   },
@@ -2579,6 +2587,13 @@ export const ListRequest = {
           }
 
           message.reverse = reader.bool();
+          continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+
+          message.takesPartialCopy = reader.bool();
           continue;
       }
       reader.skip(tag);
