@@ -106,7 +106,8 @@ export class OpenRound implements RowSink {
   }
 
   #noteFlush({ value }: SavedRow): void {
-    const last = decodeFlushRecord(value);
+    const { byShards: _, ...last } = decodeFlushRecord(value);
+    if (last.count === 0) return;
     // A listing repeats the record. The count alone would not tell: a cluster that has lost writes counts anew.
     if (last.count === this.before?.count && last.atMs === this.before.atMs) return;
     // The order of a listing does not tell which of its keys have preceded the flush.

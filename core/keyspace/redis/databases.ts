@@ -6,7 +6,7 @@ import type { Args } from "../protocol/args.ts";
 import type { CommandSpec, RedisCommand, Session } from "./command.ts";
 import { KeyCursors, POSITIONS } from "./cursors.ts";
 import { syntaxError } from "../protocol/errors.ts";
-import { decodeFlushRecord, encodeFlushRecord, FLUSH_KEY } from "../flush_record.ts";
+import { decodeFlushRecord, encodeFlushRecord, type Flush, FLUSH_KEY, withFlush } from "../flush_record.ts";
 import { matchesGlob } from "../protocol/glob.ts";
 import { discardPages } from "./access.ts";
 import { parseCursor, parseScanOptions } from "./members/scan.ts";
@@ -21,11 +21,6 @@ import { distinct } from "../../platform/text_map.ts";
 
 /** RANDOMKEY chooses among about this many neighbouring keys. */
 export const SAMPLE_KEYS = 16;
-/**
- * A cluster client sends its flush to each shard. Those within this time are one flush to the archive, whose restore
- * point must lie before the first of them.
- */
-const ALL_SHARDS_MS = 60_000;
 
 const WHOLE = { isOnWholeDatabase: true, readsByPattern: () => true } as const;
 const READS = { ...WHOLE, flags: ["readonly"] } as const;
@@ -198,19 +193,17 @@ function flush(session: Session, args: Args, which: number | "all"): Reply {
     session.rows.head(Space.System, INDEXES_KEY) !== undefined &&
     (shard === undefined || databases.count(0) === 0);
   if (dropsIndexes) session.rows.write(Space.System, INDEXES_KEY, undefined);
-  // A flush of nothing would hide the one before it from the archive.
-  if (filled.length > 0) recordFlush(session, command, shard);
+  const hasDeleted = filled.length > 0;
+  if (hasDeleted || (shard !== undefined && count > 0)) {
+    recordFlush(session, { atMs: Math.floor(session.nowMs), command, shard, hasDeleted });
+  }
   noteFlush(session, command);
   return OK;
 }
 
-/** Rewrites the flush record, unless this flush continues the recorded one at another shard. */
-function recordFlush({ rows, nowMs }: Session, command: string, shard: number | undefined): void {
+function recordFlush({ rows }: Session, flush: Flush): void {
   const row = rows.read(Space.System, FLUSH_KEY);
-  const last = row && decodeFlushRecord(row.value);
-  const isOtherShard = shard !== undefined && last?.shard !== undefined && last.shard !== shard;
-  if (isOtherShard && last.command === command && nowMs - last.atMs < ALL_SHARDS_MS) return;
-  const value = encodeFlushRecord({ count: (last?.count ?? 0) + 1, atMs: Math.floor(nowMs), command, shard });
+  const value = encodeFlushRecord(withFlush(row && decodeFlushRecord(row.value), flush));
   rows.write(Space.System, FLUSH_KEY, { type: RowType.String, value, expiresAtMs: 0 });
 }
 

@@ -151,12 +151,22 @@ Deno.test("the flushes that a cluster client sends to all shards leave one recor
       `${decodeFlushRecord(context.rows.read(Space.System, FLUSH_KEY)!.value).count}`;
     return (await run(complete(0, command([], read)))).text;
   };
-  const fill = () => multi(`MSET ${[1, 2].map((slot) => `${keyIn(slot, "k")} x`).join(" ")}`);
-  for (const expected of ["1", "2"]) {
-    await fill();
-    await flush(1);
-    assertEquals(await multi("DBSIZE"), ":1");
-    await flush(2);
-    assertEquals([await multi("DBSIZE"), await count()], [":0", expected]);
+  // Each step has the shards to fill, the order of the flushes, and the count after each of those.
+  const steps = [
+    [[1, 2], [0, 1, 2], "0 1 1"],
+    [[0, 1, 2], [0, 1, 2], "2 2 2"],
+    [[1, 2], [2, 1, 0], "3 3 3"],
+    [[0, 2], [1, 0, 2], "3 4 4"],
+  ] as const;
+  for (const [filled, order, expected] of steps) {
+    await multi(`MSET ${filled.map((slot) => `${keyIn(slot, "k")} x`).join(" ")}`);
+    const counts = [];
+    for (const [i, shard] of order.entries()) {
+      await flush(shard);
+      counts.push(await count());
+      const left = filled.filter((each) => order.indexOf(each) > i);
+      assertEquals(await multi("DBSIZE"), `:${left.length}`);
+    }
+    assertEquals(counts.join(" "), expected);
   }
 });
