@@ -58,7 +58,7 @@ export interface Stall {
  *
  * - `kept`: the owners hold later writes back, or are being asked to.
  * - `none`: nothing holds them back, or an owner does not say whether it does.
- * - `lost`: an owner has refused or failed, so later writes may have run.
+ * - `lost`: an owner has refused or failed, so later writes may have run; or one is known to have started.
  */
 export type PlaceState = "kept" | "none" | "lost";
 
@@ -239,6 +239,8 @@ export interface Lane {
   /** Has the owners keep the place of the lane's writes and of these, since the client has closed. Call it once at most. */
   keepPlace(unstarted: Unstarted): void;
   readonly place: PlaceState;
+  /** Yields the lane's writes that wait to be sent, for the first time or again. */
+  unsentWrites(): Iterable<RedisUnit>;
   /** Fails all units but the writes in flight, which get no further attempt. A blocking command is left to `interrupt`. */
   abandon(): void;
   /**

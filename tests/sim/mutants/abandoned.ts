@@ -174,6 +174,13 @@ export const ABANDONED_MUTANTS: readonly Mutant[] = [
       LANDS,
     ],
     [
+      "no place: a write runs after a later one",
+      "frontend/connection.ts",
+      "this.#laterWrites.started(unit, this.#closesAtInput);",
+      "",
+      LANDS,
+    ],
+    [
       "placeholder: it pins nothing",
       "txn/placeholder.ts",
       "pins.add(this, key, owner.slot);",

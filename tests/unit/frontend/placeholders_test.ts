@@ -130,3 +130,16 @@ Deno.test("placeholder: a node whose Lamport clock is behind does not borrow a p
   connect(`eval "redis.call('rpush', KEYS[2], 'new')" 2 ${lower} q`);
   assertEquals(await listsAtEnd(), "multi old; old new");
 });
+
+for (
+  const [later, expected] of [["rpush q new", "new"], ["rpush other new", "old"], ["llen q", "old"]] as const
+) {
+  Deno.test(`no place: after a later "${later}", the end of a long pipeline leaves "${expected}"`, async () => {
+    const { connect, outcome } = await scene("standalone");
+    const writes = Array.from({ length: 40 }, (_, i) => `set k${i} ${"v".repeat(10_000)}`);
+    // CLIENT ID waits for the write before it, so that the rest has not started at the close.
+    leave(connect("rpush first 1", "client id", ...writes, "rpush q old"));
+    connect(later);
+    assertEquals(await outcome(), expected);
+  });
+}
