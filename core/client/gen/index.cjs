@@ -4945,7 +4945,8 @@ function createBaseListRequest() {
     types: void 0,
     withoutWaiters: void 0,
     roots: void 0,
-    reverse: void 0
+    reverse: void 0,
+    takesPartialCopy: void 0
   };
 }
 var ListRequest = {
@@ -4978,6 +4979,9 @@ var ListRequest = {
     }
     if (message.reverse !== void 0) {
       writer.uint32(72).bool(message.reverse);
+    }
+    if (message.takesPartialCopy !== void 0) {
+      writer.uint32(80).bool(message.takesPartialCopy);
     }
     return writer;
   },
@@ -5051,6 +5055,12 @@ var ListRequest = {
             break;
           }
           message.reverse = reader.bool();
+          continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+          message.takesPartialCopy = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -12426,7 +12436,8 @@ function createBaseBrowseRequest() {
     from: EMPTY_BYTES,
     separators: EMPTY_BYTES,
     limit: 0,
-    values: false
+    values: false,
+    takesPartialCopy: void 0
   };
 }
 var BrowseRequest = {
@@ -12453,6 +12464,9 @@ var BrowseRequest = {
     }
     if (message.values !== false) {
       writer.uint32(56).bool(message.values);
+    }
+    if (message.takesPartialCopy !== void 0) {
+      writer.uint32(64).bool(message.takesPartialCopy);
     }
     return writer;
   },
@@ -12515,6 +12529,12 @@ var BrowseRequest = {
           }
           message.values = reader.bool();
           continue;
+        case 8:
+          if (tag !== 64) {
+            break;
+          }
+          message.takesPartialCopy = reader.bool();
+          continue;
       }
       reader.skip(tag);
     }
@@ -12527,7 +12547,8 @@ function createBaseDescribeRequest() {
     db: 0,
     key: EMPTY_BYTES,
     value: false,
-    knownVersion: 0
+    knownVersion: 0,
+    takesPartialCopy: void 0
   };
 }
 var DescribeRequest = {
@@ -12543,6 +12564,9 @@ var DescribeRequest = {
     }
     if (message.knownVersion !== 0) {
       writer.uint32(32).uint64(message.knownVersion);
+    }
+    if (message.takesPartialCopy !== void 0) {
+      writer.uint32(40).bool(message.takesPartialCopy);
     }
     return writer;
   },
@@ -12576,6 +12600,12 @@ var DescribeRequest = {
             break;
           }
           message.knownVersion = reader.uint64();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.takesPartialCopy = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -14637,7 +14667,8 @@ async function browse(context, db, prefix, options) {
     from: options.from ?? EMPTY,
     separators,
     limit: Math.min(limit, LIMIT),
-    values
+    values,
+    takesPartialCopy: options.takesPartialCopy
   };
   const request = (slots2) => ({
     ...query,
@@ -14665,14 +14696,15 @@ async function browse(context, db, prefix, options) {
     failure
   };
 }
-async function describe(context, db, key, { value = false, knownVersion = 0 }) {
+async function describe(context, db, key, { value = false, knownVersion = 0, takesPartialCopy }) {
   const deadlineMs = deadlineOf(context);
   const slot = slotOfBytes((await waitForRing(context)).settings, key);
   const request = () => ({
     db,
     key,
     value,
-    knownVersion
+    knownVersion,
+    takesPartialCopy
   });
   const { parts, failure } = await askOwners(context, databases.describe, request, [
     slot
@@ -15405,6 +15437,9 @@ async function* mergedPages(context, range, settings) {
       } : {},
       ...reverse ? {
         reverse
+      } : {},
+      ...settings.takesPartialCopy ? {
+        takesPartialCopy: true
       } : {}
     };
     const pages = await Promise.all(drained.map((cursor2) => nextPages(context, cursor2, query, deadlineMs)));
@@ -18814,6 +18849,7 @@ var KvClient = class {
       collections,
       roots,
       reverse,
+      takesPartialCopy: options.takesPartialCopy,
       hides: isTicket
     };
     return list(this.#context(options), range, settings, options.signal);
