@@ -5,6 +5,7 @@ import { TestClock } from "../fixtures/clock.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { Permissions } from "../../../core/acl/permissions.ts";
 import { CommandError } from "../../../core/keyspace/protocol/reply.ts";
+import { numberCalls } from "../../../core/keyspace/redis/call_numbers.ts";
 import { runUnit } from "../../../core/keyspace/redis/session.ts";
 import { finished } from "../../../core/keyspace/steps.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
@@ -81,7 +82,11 @@ export class TestLane implements Lane {
     const { world } = this;
     world.units.push(unit);
     this.interrupt = () => done(INTERRUPTED);
-    const run = () => done(world.keyspace.atomically(() => finished(runUnit(world.keyspace.context, unit))));
+    const run = () => {
+      const completion = world.keyspace.atomically(() => finished(runUnit(world.keyspace.context, unit)));
+      if (completion.script !== undefined) numberCalls(completion.script);
+      done(completion);
+    };
     if (world.held === undefined) run();
     else world.held.push(run);
   }
