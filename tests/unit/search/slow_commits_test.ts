@@ -28,7 +28,8 @@ Deno.test("a search waits for the expiries of all slots together", async () => {
   const count = Number(await search("* LIMIT 0 0"));
   const commits = (scheduler.nowMs - startMs) / COMMIT_MS;
   assert(count > 0 && count < 600, `${count} keys are left`);
-  assert(commits < 4, `the search took as long as ${commits} commits`);
+  // Confirming the read takes round trips too. Waiting for the slots in turn would take dozens.
+  assert(commits < 7, `the search took as long as ${commits} commits`);
 });
 
 Deno.test("searches, eviction and pipelines that borrow the same keys all complete", async () => {

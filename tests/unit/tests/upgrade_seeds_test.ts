@@ -12,7 +12,7 @@ const PLANS = Array.from({ length: 1000 }, (_, seed) => planOf(new SeededRandom(
 /** Runs upgrades whose plans fit, until one has all these counters. Any change of timing gives a seed another course. */
 async function runUntilCounted(fits: (plan: Plan) => boolean, ...counters: string[]): Promise<void> {
   const seeds = [...PLANS.keys()].filter((seed) => PLANS[seed]!.upgrade !== undefined && fits(PLANS[seed]!));
-  for (const seed of seeds.slice(0, 12)) {
+  for (const seed of seeds.slice(0, 40)) {
     const { violations, counts } = await runSeed(seed, { operations: OPERATIONS });
     assertEquals(violations, [], `seed ${seed}`);
     if (counters.every((name) => counts[name]! > 0)) return;
