@@ -50,7 +50,7 @@ async function listen(stack: AsyncDisposableStack, clock = patientClock) {
 Deno.test("TLS input: plain text that has arrived in parts, while its handshake was queued, fails only that", async () => {
   await using stack = new AsyncDisposableStack();
   // Its timers never fire, so the stalled handshakes keep their turns until they are closed.
-  const { logged, open } = await listen(stack, new TestClock());
+  const { logged, open } = await listen(stack, Object.assign(new TestClock(), { every: () => () => {} }));
   const stalled = await Promise.all(Array.from({ length: 32 }, open));
   for (const tcp of stalled) {
     await tcp.send(helloRecord());
