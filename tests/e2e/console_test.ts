@@ -157,7 +157,7 @@ Deno.test("console", needs("chromium", "zookeeper"), async (t) => {
     await go("prefix=shop:");
     await browser.sees(
       ".entries",
-      /^all: 5 keys string config TTL .* item: 230 keys string logo 5 B odd: 2 keys user\/ 1 key$/,
+      /^all: 5 keys item: 230 keys odd: 2 keys user\/ 1 key string config TTL .* string logo 5 B$/,
     );
     for (const [prefix, key] of [["payroll:", "payroll:ann"], ["shop:secret:", "shop:secret:pin"]]) {
       await go(`prefix=${prefix}&key=${key}`);

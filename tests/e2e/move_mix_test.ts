@@ -156,11 +156,10 @@ Deno.test("a move takes a random mix of keys and users along, after attempts tha
     await here.send("SELECT", `${still[0]!.db}`);
     await Promise.all(here.pipeline([["DEL", still[0]!.key], ["SELECT", "0"]]));
     const beforeSeal = (await callOff(from, to, random)).split("sealed: ")[0]!;
-    assertMatch(beforeSeal, /shop has a password or token that only the target has/);
-    assertMatch(beforeSeal, /only the target has the user guest0/);
+    assertMatch(beforeSeal, /shop has lost at the target what this cluster has revoked/);
+    assertMatch(beforeSeal, /the user guest0 was removed at the target/);
 
     const move = stack.use(new KvProcess([...moveArgs(from, to), "--replace-users", "--pause-max", "1m"]));
-    await move.errorLine(/guest0 was removed/);
     await move.errorLine(/keys were copied/);
     // The move must not end before these changes.
     move.signal("SIGSTOP");
