@@ -45,8 +45,6 @@ interface Circumstances {
 export class Election {
   /** The slot's unclean elections that the ring records in `SlotEntry.alone`. */
   #recorded: readonly UncleanElection[] = [];
-  /** Whether the slot has only ever been on one node at a time, as far as the ring tells. */
-  #hasHadNoFollower = false;
   /** The newest ring, which says how many replicas the slot has. */
   #ring: Ring | undefined;
   /** The unclean election with which this epoch began, if there was one. */
@@ -85,9 +83,7 @@ export class Election {
   }
 
   /** Adopts a newer ring of the same epoch. */
-  adopt({ alone = [], epoch, isrSeq }: SlotEntry, ring: Ring | undefined): void {
-    // A new epoch raises both numbers. A follower that joins, and the record of an election, raise only `isrSeq`.
-    this.#hasHadNoFollower = isrSeq - epoch === Number(alone.some((each) => each.epoch === epoch));
+  adopt({ alone = [] }: SlotEntry, ring: Ring | undefined): void {
     this.#recorded = alone;
     this.#ring = ring;
   }
@@ -106,8 +102,8 @@ export class Election {
 
   /**
    * Whether the election would be unclean, the slot has three or more replicas, and those that have shown their logs are
-   * not more than those that are missing. The owner counts as one. A follower without a usable log shows nothing. Outside
-   * the in-sync set it may have taken the place of a replica that has one, so that replica counts as missing.
+   * not more than those that are missing. The owner counts as one. A follower without a usable log, such as a new node,
+   * counts for neither side: it has nothing to show, and nothing to wait for.
    */
   get lacksMajority(): boolean {
     const ring = this.#ring;
@@ -121,8 +117,7 @@ export class Election {
     const answered = followers.filter(({ hasReported }) => hasReported);
     // The placement moves replicas off silent nodes. Their successors do not stand for members of the in-sync set.
     const silentMembers = members.filter(({ hasReported }) => !hasReported);
-    const found = answered.filter(({ hasLog, counts }) => hasLog || counts || this.#hasHadNoFollower);
-    const missing = Math.max(silentMembers.length, replicas - 1 - found.length);
+    const missing = Math.max(silentMembers.length, replicas - 1 - answered.length);
     return 1 + answered.filter(({ hasLog }) => hasLog).length <= missing;
   }
 

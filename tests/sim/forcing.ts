@@ -1,6 +1,5 @@
 /** An operator who forces owners on the slots of the simulated cluster, where `kv status` would ask for that. */
 
-import { replicaCountOf } from "../../core/ring/node_count.ts";
 import type { NodeRef } from "../../core/ring/ring.ts";
 import type { Cluster } from "./cluster.ts";
 
@@ -20,20 +19,18 @@ export function forceOwner(cluster: Cluster, slot: number, node: NodeRef, ownerI
 }
 
 /**
- * From now on ends the waits of restarted owners for a majority, if an in-sync replica was on a disk that is lost, or if
- * a full set of followers has answered. Any other wait must end by itself.
+ * From now on ends the waits of restarted owners for a majority, if an in-sync replica was on a disk that is lost. Any
+ * other wait must end by itself.
  */
 export function keepEndingHopelessWaits(cluster: Cluster): void {
   const { nodes, invariants, rings, scheduler } = cluster;
   scheduler.after(LOOK_EVERY_MS, () => {
     for (const { program } of nodes.filter(({ ready }) => ready)) {
-      for (const { slot, inSync, election: { lacksMajority } } of program!.ownership.owners.values()) {
+      for (const { slot, election: { lacksMajority } } of program!.ownership.owners.values()) {
         const hasLostMember = rings.ring!.slots[slot]!.isr.some(({ id }) =>
           invariants.liveNode(id) === undefined
         );
-        const answered = inSync.followers.filter(({ hasReported }) => hasReported).length;
-        const haveAllAnswered = 1 + answered >= replicaCountOf(rings.ring!);
-        if (lacksMajority && (hasLostMember || haveAllAnswered)) forceOwner(cluster, slot, program!.self);
+        if (lacksMajority && hasLostMember) forceOwner(cluster, slot, program!.self);
       }
     }
     keepEndingHopelessWaits(cluster);

@@ -31,12 +31,6 @@ export const ONE_DISK_MUTANTS: readonly Mutant[] = [
     "answered.filter(({ hasLog }) => hasLog).length",
     "answered.length",
     "an old disk serves beside a replacement",
-  ], [
-    "old disk: an empty node stands in for the replica that it has replaced",
-    "election.ts",
-    "hasLog || counts || this.#hasHadNoFollower",
-    "true",
-    "an old disk serves beside two replacements",
   ]]),
   ...mutantsOf("core/master", { test: "tests/unit/master/peak_test.ts" }, [[
     "count of nodes: a dead member counts",

@@ -139,22 +139,6 @@ Deno.test("old disk: an empty replacement makes no majority, even after a furthe
   assertEquals(await three.valueOf("early"), "1");
 });
 
-Deno.test("old disk: two empty replacements make no majority, although only the owner was in sync", async () => {
-  const three = await ThreeReplicas.start(DEFAULTS);
-  const [a, b, c] = three.nodes;
-  for (const node of [b, c]) three.stage.cluster.lose(node);
-  await three.inSync(1);
-  a.kill("process");
-  for (const node of [b, c]) node.start();
-  await three.stage.pass(2 * healAfterMs);
-  a.start();
-  await three.stage.pass(2 * healAfterMs);
-  assertEquals(three.owner?.name, undefined);
-  assertMatch(await three.problems(), /waits for most replicas.*kv admin force-owner 0/);
-  await three.force(a);
-  await three.stage.put("k", "1");
-});
-
 Deno.test("old disk: two of three serve, although only one was in sync", async () => {
   const three = await ThreeReplicas.start(DEFAULTS);
   const [a, b, c] = three.nodes;
