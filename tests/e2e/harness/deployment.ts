@@ -109,7 +109,7 @@ export function startContainer(
     word.replace(/(?<=:)\d+$/, (port) => `${ports[port]}`)
   );
   const script = Deno.readTextFileSync(`${SCRIPTS}/container/entrypoint.sh`)
-    .replaceAll(/(?<=(0\.0\.0\.0|\]):)\d+/g, (port) => `${ports[port]}`)
+    .replaceAll(/(?<=(0\.0\.0\.0|\]|\$host):)\d+/g, (port) => `${ports[port]}`)
     // A container has the default ports to itself, and a test has not.
     .replace(
       'set -- "$KV_SELF" "$@"',
