@@ -4,6 +4,7 @@ import { CLIENT_TIMEOUT_MS, eventually } from "./process.ts";
 import type { Client, Versioned } from "../../../core/client/api.ts";
 import { createClient } from "../../../core/client/client.ts";
 import { messageOf } from "../../../core/platform/errors.ts";
+import { passwordOfEnvironment, tokenOfPassword } from "../../../core/platform/password.ts";
 import { certificatesIn } from "../../../core/tls/certificates.ts";
 import { stderrLog, systemClock, systemRandom } from "../../../core/platform/system.ts";
 import { grpcTransport } from "../../../core/rpc/transport.ts";
@@ -88,11 +89,15 @@ export function openClient(masters: readonly string[]): Client & Disposable {
   return Object.assign(client, { [Symbol.dispose]: dispose });
 }
 
-/** A client, and its transport for calls to single servers. `tls` is as in the settings. */
+/**
+ * A client, and its transport for calls to single servers. `tls` is as in the settings. It presents the password in
+ * KV_REDIS_PASSWORD, which the servers of the test inherit.
+ */
 export function openObserver(masters: readonly string[], tls?: string): Observer & Disposable {
   const log = stderrLog("error", "test client");
   const certificates = certificatesIn(tls, { clock: systemClock, log });
-  const transport = grpcTransport({ clock: systemClock, log, certificates });
+  const token = () => tokenOfPassword(passwordOfEnvironment());
+  const transport = grpcTransport({ clock: systemClock, log, certificates, token });
   const ports = { clock: systemClock, random: systemRandom, transport, log };
   const client = createClient({ masters, timeoutMs: CLIENT_TIMEOUT_MS, ...ports });
   return {
