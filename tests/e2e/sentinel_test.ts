@@ -21,7 +21,9 @@ Deno.test(
     stack.defer(() => Deno.env.delete("KV_REDIS_PASSWORD"));
     const directory = stack.use(await TempDirectory.make()).path;
     const { addresses: zk } = stack.use(await Ensemble.start(directory, 1));
-    const shape = { msn: 1, masters: 1, data: 1, standbys: 2, nodeFlags: ["--redis", "127.0.0.1:"] };
+    // By default the last of three nodes would refuse writes.
+    const nodeFlags = ["--redis", "127.0.0.1:", "--min-in-sync", "1"];
+    const shape = { msn: 1, masters: 1, data: 1, standbys: 2, nodeFlags };
     const { nodes, masterAddresses } = stack.use(await Cluster.start({ zk, directory, ...shape }));
     const observer = stack.use(openObserver(masterAddresses));
     await inSync(observer, nodes, 3);
