@@ -1,5 +1,6 @@
 /** Why a slot waits for one of its in-sync replicas, although its owner runs. */
 
+import { hasFullMemory } from "./memory.ts";
 import type { Cause } from "./finding.ts";
 import { whyNoMaster } from "./servers.ts";
 import type { ClusterView } from "./cluster_view.ts";
@@ -44,6 +45,12 @@ function symptomOf(
   if (!view.answers(awaited)) return { what: `${name}, an in-sync follower, does not answer` };
   if (!view.isAlive(awaited)) return { what: `${name}, an in-sync follower, has restarted` };
   const ownerName = view.nameOf(owner);
+  if (isRead && hasFullMemory(view, awaited)) {
+    return {
+      what: `${name}, which ${ownerName} counts as in sync, is out of memory`,
+      todo: "delete keys",
+    };
+  }
   if (isRead) {
     return {
       what: `${name}, an in-sync follower, does not acknowledge the writes of ${ownerName}`,

@@ -53,7 +53,8 @@ export function lowMemory(view: ClusterView): Finding[] {
 }
 
 function steppedAside(view: ClusterView, { ref }: RingMember): Finding {
-  const effect = inSyncSlotsOf(view, ref).length > 0
+  const isAwaited = view.ring.slots.some((_, slot) => sameRef(view.awaitedBy(slot), ref));
+  const effect = isAwaited || inSyncSlotsOf(view, ref).length > 0
     ? ""
     : ". Writes go on without it, with one replica fewer";
   return degraded(

@@ -1,6 +1,7 @@
 /** Finds the replica that has held up a slot for more than a moment. The status reports it. */
 
 import type { SlotOwner } from "./slot_owner.ts";
+import { MEMORY_SHARES } from "../platform/limits.ts";
 import { OUTAGE_MS } from "../platform/timing.ts";
 import type { NodeRef } from "../ring/ring.ts";
 
@@ -29,6 +30,11 @@ export function awaitedBy(
   }
   // All slots share one log. Records behind an fsync that hangs are not even written, so they never become due.
   if (isDiskStuck) return { ref: self, blocks: "writes" };
+  // A follower counts from when it is proposed. The ring does not show that, and only a master can void the proposal.
+  const full = owner.inSync.effective.find(({ inRing, memoryShare }) =>
+    !inRing && memoryShare >= MEMORY_SHARES.full
+  );
+  if (full !== undefined) return { ref: full.ref, blocks: "writes" };
   if (owner.idle) return undefined;
   // A full disk may have taken records back since they were sampled.
   const dueLsn = Math.min(owner.due.through(nowMs, OUTAGE_MS), owner.writtenLsn);

@@ -202,3 +202,7 @@ Deno.test("full memory: a node that has stepped aside stops growing", async () =
 Deno.test("verdict: it agrees with a probe of every slot under drawn faults", async () => {
   for (let seed = 1; seed <= 3; seed++) assertEquals((await runVerdictSeed(seed)).violation, undefined);
 });
+
+Deno.test("verdict: a proposed follower without memory stops writes while no master is active", async () => {
+  assertEquals((await runVerdictSeed(1737873297)).violation, undefined);
+});
