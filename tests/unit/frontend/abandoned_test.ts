@@ -339,7 +339,8 @@ Deno.test("hung: a busy node drops nothing", async () => {
 Deno.test("hung: a standalone server runs all that has arrived, as Redis does", async () => {
   const { connect, hang, outcome } = await scene("standalone");
   const client = connect();
-  await hang(10_000);
+  // A longer hang would break the scene's network link to the node, which a real standalone server does not have.
+  await hang(2000);
   leave(connect("rpush q a"));
   assertEquals(await outcome(), "a");
   assert(!client.isClosed);
