@@ -133,7 +133,8 @@ export class FakeClient implements Client {
     sizes: () => Promise.reject(new Error("only a front end asks for sizes")),
     browse: () => Promise.resolve({ entries: [], next: undefined, failure: undefined }),
     describe: async (db, key) => {
-      const found = db === 0 ? await this.get(key) : undefined;
+      // Unlike `get`, it accepts the empty key, which only a Redis client can write.
+      const found = db === 0 && key.length > 0 ? await this.get(key) : undefined;
       return found && { ...found, key: bytes(key), type: "string", bytes: found.value.length };
     },
     watch: (_db, what, options) => this.watch(what, options),
