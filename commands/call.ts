@@ -36,7 +36,7 @@ A nested array takes one line, as does any array in a script: ["a", 1]. With --o
       if (isRead) io.signal?.throwIfAborted();
       throw error;
     });
-    printReply(context, reply, isRead);
+    await printReply(context, reply, isRead);
     return ExitCode.done;
   },
 };

@@ -1,14 +1,13 @@
 /** `kv dump`: all keys, server by server. The shell and `kv bench` print the same text. */
 
 import { clientFlags, type Command, ExitCode, outputFlag } from "./framework/command.ts";
-import { type Io, jsonLine, oneLine } from "./framework/io.ts";
+import { jsonLine, oneLine } from "./framework/io.ts";
+import { printInSteps } from "./framework/long_output.ts";
+import { connectToDatabase, databaseFlag } from "./keyspace/stored.ts";
 import type { Client, Listed } from "../core/client/api.ts";
-import { systemClock } from "../core/platform/system.ts";
 import { jsonField } from "../core/platform/text.ts";
 import { fileIndex, fnv1a32, slotOfBytes } from "../core/ring/keys.ts";
 import { ownersOf, type RingNode, sameRef } from "../core/ring/ring.ts";
-
-const STEP_LENGTH = 16_384;
 
 export const dumpCommand: Command = {
   summary: "print all keys",
@@ -19,25 +18,18 @@ use it on small clusters. Data nodes are ordered by label, and their keys by dat
 are unavailable, it prints the others and then the error. With --output json it prints one document
 for each data node.`,
   examples: ["kv dump", "kv dump --output json"],
-  flags: [...clientFlags, outputFlag],
-  async run({ io, flags, connect }) {
+  flags: [...clientFlags, outputFlag, databaseFlag],
+  async run(context) {
+    const { io, flags } = context;
     const json = flags.required("output") === "json";
-    await dump(await connect(), (text) => printInSteps(io, text), json ? nodeJson : nodeText);
+    await dump(
+      await connectToDatabase(context),
+      (text) => printInSteps(io, text),
+      json ? nodeJson : nodeText,
+    );
     return ExitCode.done;
   },
 };
-
-/** Prints a long text. In the shell it pauses now and then, so that Ctrl-C gets through. */
-async function printInSteps(io: Io, text: string): Promise<void> {
-  if (io.signal === undefined) return io.out(text);
-  for (let from = 0; from < text.length;) {
-    const until = text.indexOf("\n", from + STEP_LENGTH) + 1 || text.length;
-    io.signal.throwIfAborted();
-    io.out(text.slice(from, until));
-    from = until;
-    await systemClock.sleep(0);
-  }
-}
 
 interface NodeDump {
   readonly node: RingNode;

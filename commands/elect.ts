@@ -9,8 +9,10 @@ import {
   outputFlag,
   printResult,
   refuseTyped,
+  UsageError,
 } from "./framework/command.ts";
 import { bytesOf, oneWord, stopSignal } from "./framework/io.ts";
+import { connectToDatabase } from "./keyspace/stored.ts";
 import { lockFlags, runLocked } from "./lock.ts";
 import type { Leader } from "../core/client/api.ts";
 import { leaderOf, leadersOf } from "../core/client/election.ts";
@@ -42,20 +44,25 @@ Without a VALUE it prints that line for the present leader, or "no leader" with 
     const { args, flags, typed } = context;
     const [name, text] = args as [string, string?];
     if (text !== undefined) {
+      if (context.io.isLineByLine) {
+        throw new UsageError(
+          "the shell only tells who leads: to stand as a candidate, run kv elect outside of it",
+        );
+      }
       refuseTyped(typed, ["follow"], (flag) => `${flag} is not for a candidate: leave the VALUE out`);
       const value = bytesOf(text);
       return await runLocked(context, { value, announce: (token) => print(context, { token, value }) });
     }
     refuseTyped(typed, ["ttl", "wait"], (flag) => `${flag} is only for a candidate: give a VALUE`);
     if (flags.boolean("follow")) return await follow(context, name);
-    const leader = await leaderOf(await context.connect(), name);
+    const leader = await leaderOf(await connectToDatabase(context), name);
     print(context, leader);
     return leader === undefined ? ExitCode.notFound : ExitCode.done;
   },
 };
 
 async function follow(context: Context, name: string): Promise<number> {
-  const client = await context.connect();
+  const client = await connectToDatabase(context);
   const stop = new AbortController();
   void stopSignal(context.io, ["SIGINT", "SIGTERM"], "").then(() => stop.abort());
   for await (const leader of leadersOf(client, name, { signal: stop.signal })) print(context, leader);

@@ -9,7 +9,7 @@ import {
   printResult,
 } from "./framework/command.ts";
 import { bytesOf, oneLine } from "./framework/io.ts";
-import { readKeys } from "./keyspace/stored.ts";
+import { databaseFlag, databaseOf, readKeys } from "./keyspace/stored.ts";
 import { nameOf } from "../core/health/cluster_view.ts";
 import { readBinary } from "../core/platform/bytes.ts";
 import { jsonField } from "../core/platform/text.ts";
@@ -34,13 +34,14 @@ With --output json: {"key", "hash", "slot", "owner", "label", "epoch", "copies",
   examples: ["kv explain a", "kv explain a --output json"],
   arity: [1, 1],
   isShortLived: true,
-  flags: [...clientFlags, outputFlag],
+  flags: [...clientFlags, outputFlag, databaseFlag],
   async run(context) {
     const key = bytesOf(context.args[0]!);
+    const db = databaseOf(context.flags) ?? 0;
     const client = await context.connect();
     const ring = await client.ring();
     // The ring may still change while the key is read: everything printed belongs to this one.
-    const [read] = await Promise.allSettled([readKeys(client, 0, [key])]);
+    const [read] = await Promise.allSettled([readKeys(client, db, [key])]);
     const wasRead = read.status === "fulfilled";
     if (!wasRead && exitCodeOf(read.reason) === ExitCode.usage) throw read.reason;
     const explanation = explain(ring, key, wasRead ? read.value[0]?.version : undefined);

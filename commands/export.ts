@@ -101,10 +101,9 @@ was killed, run kv admin unseal.`,
     const output = new MarkWriter((line) => io.out(line), selectionOf({ prefix, db }));
     let keys = 0;
     let expiring = 0;
+    const entries = entriesIn(client, surroundings, { prefix, db }, { withoutSessions: true });
     try {
-      for await (
-        const { space = 0, key, value, part, expiresMs } of entriesIn(client, surroundings, { prefix, db })
-      ) {
+      for await (const { space = 0, key, value, part, expiresMs } of entries) {
         const ttlMs = ttlOf(expiresMs, systemClock);
         if (ttlMs !== undefined) expiring++;
         const name = keyFields(space, key);

@@ -75,7 +75,10 @@ An import that fails after its first write for any other reason prints a count a
     flag("unfollow", "end that, and take writes again"),
     flag("users", "also copy the ACL users of the Redis"),
     ...LOGIN_FLAGS,
-    flag("source-conf FILE", "the redis.conf of a log or of --follow, for rename-command and bf-*"),
+    flag(
+      "source-conf FILE",
+      "the redis.conf of a log or of --follow, for rename-command, bf-* and stream-idmp-*",
+    ),
     verboseFlag,
   ],
   async run(context) {

@@ -15,6 +15,7 @@ import {
 import { bytesOf, quoted, readValue } from "./framework/io.ts";
 import { NOT_FOUND } from "./get.ts";
 import { leadingField } from "./keyspace/fields.ts";
+import { connectToDatabase, databaseFlag } from "./keyspace/stored.ts";
 import { warnOfWildcard } from "./listing.ts";
 import { confirmed } from "./admin/steps.ts";
 import type { TtlOptions, WriteOptions, WriteResult } from "../core/client/api.ts";
@@ -36,40 +37,57 @@ function keyField(key: string): Record<string, string> {
 
 export const putCommand: Command = {
   summary: "store a value under a key",
-  usage: "put KEY VALUE|- [flags]",
+  usage: "put KEY VALUE|- [flags] [-- COMMAND...]",
   description:
     `Stores the value, and prints "created" or "updated". With - it reads the value from standard input,
 byte for byte. If the condition of --if-absent or --if-version fails, it writes nothing, and the exit
 code is 1. Write -- before a key or value that looks like a flag: kv put -- mode -v
-In kv shell, - asks for the value at a terminal. In quotes, or in a script, it is a dash.`,
+In kv shell, - asks for the value at a terminal. In quotes, or in a script, it is a dash.
+
+With --session the key lives until Ctrl-C, or as long as the command after -- runs, whose exit code kv
+returns. After a crash of kv, the key is gone within --ttl (default 10s). If the session cannot be
+renewed, kv kills the command's process group before the key goes, and the exit code is 4.`,
   examples: [
     "kv put a 1",
     "kv put picture - < picture.png",
     "kv put lock me --if-absent",
     "kv put a 2 --if-version 7",
     "kv put session:7 Ada --ttl 30m",
+    "kv put services/api/a 10.0.0.7:8080 --session -- ./server",
   ],
   arity: [2, 2],
   isShortLived: true,
+  keepsRunningWith: "session",
   flags: [
     ...clientFlags,
     outputFlag,
+    databaseFlag,
     flag("if-absent", "write only if the key does not exist"),
     ifVersionFlag,
     ttlFlag,
     flag("keep-ttl", "leave the key's expiry as it is; otherwise a put without --ttl removes it"),
+    flag("session", "keep the key only as long as kv, or the command after --, runs"),
   ],
   async run(context) {
-    const { io, args, flags, connect } = context;
+    const { io, args, flags } = context;
     const [key, typed] = args as [string, string];
     const keepTtl = flags.boolean("keep-ttl");
     if (keepTtl && flags.text("ttl") !== undefined) {
       throw new UsageError("--keep-ttl and --ttl cannot be combined: give one of them");
     }
-    const options = { ...writeOptions(flags), ...ttlOptions(flags), keepTtl };
+    if (keepTtl && flags.boolean("session")) {
+      throw new UsageError("--keep-ttl and --session cannot be combined: the key goes with its session");
+    }
+    if (context.userCommand?.length === 0) throw new UsageError("the command after -- is missing");
+    const options = { ...writeOptions(flags), ...ttlOptions(flags) };
     const value = typed === "-" && !io.isDashText ? await readValue(io) : bytesOf(typed);
-    const client = await connect();
-    return report(context, key, await client.put(bytesOf(key), value, options));
+    if (flags.boolean("session")) {
+      const { putInSession } = await import("./put_in_session.ts");
+      const put = { key: bytesOf(key), value, options };
+      return await putInSession(context, { ...put, report: (result) => report(context, key, result) });
+    }
+    const client = await connectToDatabase(context);
+    return report(context, key, await client.put(bytesOf(key), value, { ...options, keepTtl }));
   },
 };
 
@@ -83,12 +101,12 @@ The TTL counts from the add that creates the key.`,
   examples: ["kv add visits", "kv add visits 10", "kv add calls:7 --ttl 60s"],
   arity: [1, 2],
   isShortLived: true,
-  flags: [...clientFlags, outputFlag, ttlFlag],
+  flags: [...clientFlags, outputFlag, databaseFlag, ttlFlag],
   async run(context) {
     const [key, by = "1"] = context.args;
     const amount = amountOf(by);
     const options = ttlOptions(context.flags);
-    const client = await context.connect();
+    const client = await connectToDatabase(context);
     const { sum, version } = await client.add(bytesOf(key!), amount, options);
     printOutcome(context, { ...keyField(key!), sum, version }, `${sum}\n`, `the sum is now ${sum}`);
     return ExitCode.done;
@@ -123,12 +141,13 @@ That is not atomic: if it fails halfway, it prints the number so far, and the ex
   flags: [
     ...clientFlags,
     outputFlag,
+    databaseFlag,
     ifVersionFlag,
     flag("prefix TEXT", "delete all keys with this prefix"),
     flag("yes", "with --prefix: do not ask for confirmation"),
   ],
   async run(context) {
-    const { args, flags, connect } = context;
+    const { args, flags } = context;
     const prefix = flags.text("prefix");
     if ((prefix === undefined) === (args.length === 0)) {
       throw new UsageError("give either a KEY or --prefix TEXT");
@@ -140,7 +159,7 @@ That is not atomic: if it fails halfway, it prints the number so far, and the ex
     if (args.length > 1) return await deleteSeveral(context);
     const key = args[0]!;
     const options = writeOptions(flags);
-    const client = await connect();
+    const client = await connectToDatabase(context);
     return report(context, key, await client.delete(bytesOf(key), options));
   },
 };
@@ -150,7 +169,7 @@ async function deleteSeveral(context: Context): Promise<number> {
   refuseTyped(typed, ["if-version"], (flag) => `${flag} needs a single KEY: a version belongs to one key`);
   const keys = [...new Set(args)];
   if (keys.includes("")) throw new UsageError("a key is empty, so nothing was deleted");
-  const client = await context.connect();
+  const client = await connectToDatabase(context);
   const deletes = keys.map((key) => client.delete(bytesOf(key)));
   const settled = await Promise.allSettled(deletes);
   for (const [i, each] of settled.entries()) {
@@ -164,7 +183,7 @@ async function deleteSeveral(context: Context): Promise<number> {
 }
 
 async function deleteAll(context: Context, prefix: string): Promise<number> {
-  const client = await context.connect();
+  const client = await connectToDatabase(context);
   const count = await client.count(bytesOf(prefix));
   const explanation = `Keys that begin with ${quoted(bytesOf(prefix))} and will be deleted: ${count}.`;
   if (count === 0) warnOfWildcard(context.io, prefix);

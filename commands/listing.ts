@@ -13,7 +13,7 @@ import {
 } from "./framework/command.ts";
 import { bytesOf, type Io, jsonLine, oneWord, quoted, stopSignal } from "./framework/io.ts";
 import { contentField, leadingField } from "./keyspace/fields.ts";
-import { databaseFlag, databaseOf, listKeys } from "./keyspace/stored.ts";
+import { databaseFlag, databaseOf } from "./keyspace/stored.ts";
 import type { ChildOptions } from "./process/child.ts";
 import { databasesToList } from "../core/bulk/listing.ts";
 import type { Change, Listed } from "../core/client/api.ts";
@@ -58,7 +58,7 @@ members. With --db all each line begins with the database and a tab, and JSON ha
         ...after !== undefined && { after: bytesOf(after) },
         ...limit < Infinity && { limit: limit - printed },
       };
-      for await (const entry of listKeys(client, db, bytesOf(prefix), options)) {
+      for await (const entry of client.databases.list(db, bytesOf(prefix), options)) {
         io.out(entryLine(context, entry, isAll ? db : undefined));
         printed++;
       }
@@ -102,8 +102,7 @@ export const countCommand: Command = {
     const db = databaseOf(context.flags) ?? 0;
     const prefix = bytesOf(context.args[0] ?? "");
     const client = await context.connect();
-    let keys = db === 0 ? await client.count(prefix) : 0;
-    for await (const _ of db === 0 ? [] : listKeys(client, db, prefix, { keysOnly: true })) keys++;
+    const keys = await client.databases.count(db, prefix);
     if (keys === 0) warnOfWildcard(context.io, context.args[0]);
     printResult(context, { keys }, `${keys}\n`);
     return ExitCode.done;

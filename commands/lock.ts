@@ -4,17 +4,16 @@ import {
   clientFlags,
   type Command,
   type Context,
-  ExitCode,
   flag,
   UnfinishedError,
   UsageError,
 } from "./framework/command.ts";
+import { connectToDatabase, databaseFlag } from "./keyspace/stored.ts";
 import { Supervisor } from "./process/child.ts";
-import { onAbort } from "../core/client/abort.ts";
-import type { Lock } from "../core/client/api.ts";
-import { messageOf } from "../core/platform/errors.ts";
+import { hold } from "./process/hold.ts";
 
 export const lockFlags = [
+  databaseFlag,
   flag("ttl DURATION", "the lock expires this long after its holder has crashed (default 10s)"),
   flag("wait DURATION", "give up after this duration, with exit code 3 (default: never)"),
 ];
@@ -50,7 +49,7 @@ export async function runLocked(context: Context, { value, announce }: Role): Pr
   if (userCommand?.length === 0) throw new UsageError("the command after -- is missing");
   const ttlMs = flags.duration("ttl");
   const waitMs = flags.duration("wait");
-  const client = await context.connect();
+  const client = await connectToDatabase(context);
   using supervisor = new Supervisor(io);
   let dequeued: Promise<void> | undefined;
   try {
@@ -61,7 +60,9 @@ export async function runLocked(context: Context, { value, announce }: Role): Pr
       signal: supervisor.stopped,
       onBackgroundWork: (work) => dequeued = work,
     });
-    return supervisor.signalCode ?? await hold(context, lock, supervisor, announce);
+    const { token, lost } = lock;
+    const held = { lost, env: { KV_LOCK_TOKEN: `${token}` }, announce: () => announce(token) };
+    return supervisor.signalCode ?? await hold(context, supervisor, held);
   } catch (error) {
     if (supervisor.signalCode === undefined || error instanceof UnfinishedError) throw error;
     return supervisor.signalCode;
@@ -69,23 +70,4 @@ export async function runLocked(context: Context, { value, announce }: Role): Pr
     // A ticket that stayed in the queue would hold up the next waiter until its TTL expires.
     await dequeued;
   }
-}
-
-/** Does what the lock was taken for, and resolves with the exit code. */
-async function hold(
-  { userCommand }: Context,
-  { token, lost }: Lock,
-  supervisor: Supervisor,
-  announce: Role["announce"],
-): Promise<number> {
-  lost.throwIfAborted();
-  if (userCommand === undefined) {
-    announce(token);
-    await new Promise<void>((resolve) => onAbort(AbortSignal.any([lost, supervisor.stopped]), resolve));
-    if (lost.aborted) throw new UnfinishedError(messageOf(lost.reason));
-    return ExitCode.done;
-  }
-  const code = await supervisor.run(userCommand, { env: { KV_LOCK_TOKEN: `${token}` }, kill: lost });
-  if (lost.aborted) throw new UnfinishedError(`${messageOf(lost.reason)}. The command was killed`);
-  return code;
 }

@@ -204,6 +204,10 @@ async function runCommand(
   if (userCommand !== undefined && session !== undefined) {
     throw new UsageError(`the shell starts no programs: run kv ${name} outside of it`);
   }
+  const keepsRunning = command.keepsRunningWith !== undefined && flags.boolean(command.keepsRunningWith);
+  if (keepsRunning && session !== undefined) {
+    throw new UsageError(`${name} --${command.keepsRunningWith} keeps running: use it outside of the shell`);
+  }
   if (command.choices !== undefined) checkChoice(name, args[0]!, command.choices);
   const given: Context["typed"] = {
     tls: session?.config.tls ?? environment(SETTING_VARIABLES.tls),
@@ -229,7 +233,8 @@ async function runCommand(
     addresses = flags.text("addr") ?? session?.addresses,
     tls = config.tls,
   ) => {
-    const client = shared?.client ?? await connect({ ...config, tls }, addresses, command.isShortLived);
+    const client = shared?.client ??
+      await connect({ ...config, tls }, addresses, command.isShortLived && !keepsRunning);
     if (shared === undefined) clients.push(client);
     if (io.signal?.aborted) client.close();
     if ("db" in typed) await (await import("./keyspace/stored.ts")).checkDatabaseFlag(client, flags);

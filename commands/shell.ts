@@ -12,8 +12,7 @@ export const shellCommand: Command = {
 others. help lists them, exit leaves, and "# " begins a comment. At a terminal, Tab completes
 commands, flags and keys, Ctrl-R searches the history, and Ctrl-C stops a command.
 
-select N, or --db, makes call, get, list, count and watch use that Redis database. Other commands
-on keys are then refused: they work only on database 0.
+select N, or --db, makes all commands on keys use that Redis database.
 
 From a pipe it prints only results, and errors on standard error with their line number. It goes
 on after an error. The exit code is that of the first error; without one it is 1 if the condition

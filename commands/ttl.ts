@@ -11,7 +11,7 @@ import {
 import { bytesOf } from "./framework/io.ts";
 import { NOT_FOUND } from "./get.ts";
 import { ifVersionFlag, report, writeOptions } from "./keys.ts";
-import { checkDatabaseFlag, databaseFlag, databaseOf } from "./keyspace/stored.ts";
+import { connectToDatabase, databaseFlag, databaseOf } from "./keyspace/stored.ts";
 import { parseDuration } from "../core/platform/quantities.ts";
 import { excerpt, jsonField } from "../core/platform/text.ts";
 
@@ -33,7 +33,6 @@ For a missing key it prints "not found" on standard error, and the exit code is 
     const key = bytesOf(args[0]!);
     const db = databaseOf(flags) ?? 0;
     const client = await context.connect();
-    await checkDatabaseFlag(client, flags);
     const info = await client.databases.describe(db, key);
     const document = { ...jsonField("key", key), found: info !== undefined, ttlMs: info?.ttlMs };
     if (info !== undefined) {
@@ -50,17 +49,17 @@ export const expireCommand: Command = {
   summary: "set or remove the TTL of a key",
   usage: `expire KEY DURATION|${NEVER} [flags]`,
   description:
-    `Lets a string expire after the duration, or never, and prints "updated". The value stays, and gets a
-new version. If the key is missing or the condition of --if-version fails, the exit code is 1.`,
+    `Lets a key of any type expire after the duration, or never, and prints "updated". The value stays, and
+gets a new version. If the key is missing or the condition of --if-version fails, the exit code is 1.`,
   examples: ["kv expire session:7 30m", `kv expire session:7 ${NEVER}`],
   arity: [2, 2],
   isShortLived: true,
-  flags: [...clientFlags, outputFlag, ifVersionFlag],
+  flags: [...clientFlags, outputFlag, databaseFlag, ifVersionFlag],
   async run(context) {
     const [key, typed] = context.args as [string, string];
     const ttlMs = ttlOf(typed);
     const options = writeOptions(context.flags);
-    const client = await context.connect();
+    const client = await connectToDatabase(context);
     return report(context, key, await client.expire(bytesOf(key), ttlMs, options));
   },
 };

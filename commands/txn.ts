@@ -12,6 +12,7 @@ import {
 } from "./framework/command.ts";
 import { bytesOf, oneLine, readValue } from "./framework/io.ts";
 import { foundDocument } from "./get.ts";
+import { connectToDatabase, databaseFlag } from "./keyspace/stored.ts";
 import type { Transaction, Versioned } from "../core/client/api.ts";
 import { readBinary } from "../core/platform/bytes.ts";
 import { parseDuration } from "../core/platform/quantities.ts";
@@ -73,10 +74,10 @@ With --output json it prints {"outcome": "committed" or "condition-failed", "fai
   ],
   arity: [2, 20_000],
   isShortLived: true,
-  flags: [...clientFlags, outputFlag],
+  flags: [...clientFlags, outputFlag, databaseFlag],
   async run(context) {
     const plan = await planOf(context);
-    const result = await (await context.connect()).transact((tx) => carryOut(tx, plan));
+    const result = await (await connectToDatabase(context)).transact((tx) => carryOut(tx, plan));
     if (result.failed.length > 0) context.io.conditionFailed?.();
     const document = resultDocument(plan, result);
     const text = resultText(plan, result);

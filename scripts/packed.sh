@@ -69,37 +69,18 @@ installed_by_root() {
   [ -n "$(find "$unpacked" -prune -user 0 ! -perm -020 ! -perm -002 2>/dev/null)" ]
 }
 
-# A server loads some modules at their first use, and each of its threads loads them anew. So it runs from a copy in a
-# directory that no cache cleaner visits. The runtime needs no copy once it runs. Fails if there is no such directory.
-keep() {
-  state=${STATE_DIRECTORY:-${XDG_STATE_HOME:-${HOME:+$HOME/.local/state}}}
-  [ -n "$state" ] || return 1
-  # systemd may name several directories.
-  programs=${state%%:*}/kv-programs
-  kept=$programs/$hash
-  has_modules "$kept" || (
-    umask 077
-    mkdir -p "$kept" && [ ! -L "$kept" ] && [ -O "$kept" ] && staging=$(mktemp -d "$programs/.copy.XXXXXX") || exit 1
-    trap 'rm -rf "$staging"' EXIT
-    cp "$unpacked"/*.* "$staging" && sync "$staging"/* && mv -f "$staging"/* "$kept"
-  ) 2>/dev/null || return 1
-  [ ! -L "$kept" ] && [ -O "$kept" ]
-}
+# @KEEP@
 
-# Whether the arguments may start a server. Flags can come before the command.
-serves() {
-  case ${1:-} in
-    server | master | data | standby | redis | up) return 0 ;;
-    -*) case " $* " in *" server "* | *" master "* | *" data "* | *" standby "* | *" redis "* | *" up "*) return 0 ;; esac ;;
-  esac
-  return 1
+# The runtime needs no copy once it runs.
+copy_modules() {
+  cp "$unpacked"/*.* "$1" && sync "$1"/*
 }
 
 complete || unpack
 own
 program=$unpacked
 # An image has the program in a place of its own, and this script without the archive.
-if serves "$@" && [ "${is_installed:-}" != yes ] && keep; then program=$kept; fi
+if kv_serves "$@" && [ "${is_installed:-}" != yes ] && kv_keep "$hash" has_modules copy_modules; then program=$kv_kept; fi
 
 # The entry point of the image replaces itself by another program, which only a shell can do.
 if [ "${1:-}" = entrypoint ]; then
@@ -116,12 +97,14 @@ if [ "${1:-}" = up ]; then
 elif [ "${1:-}" = server ]; then
   run=--allow-run
 fi
-case " $* " in *" lock"*" -- "* | *" elect"*" -- "* | *" watch"*" -- "*) run=--allow-run ;; esac
+case " $* " in *" lock"*" -- "* | *" elect"*" -- "* | *" watch"*" -- "* | *" --session"*" -- "*) run=--allow-run ;; esac
 # Backups and restores yield the CPU to servers on the same machine. kv itself cannot renice V8's threads.
 case ${1:-} in backup | restore) renice -n 10 -p $$ >/dev/null 2>&1 || true ;; esac
 # @CGROUP_LIMITS@
 # Deno raises its limit of open files to this, but cannot read it.
 KV_OPEN_FILES=$(ulimit -Hn)
+# A program that kv runs for the user gets this back. The colon tells an empty value from none.
+export KV_USER_DENO_DIR=":${DENO_DIR:-}"
 export KV_OPEN_FILES KV_SELF="$self" DENO_DIR="$program/deno-dir" DENO_NO_UPDATE_CHECK=1
 exec "$unpacked/deno" run --quiet --no-config --no-lock --cached-only --no-npm --no-remote \
   @FLAGS@ ${run:+"$run"} "$program/main.js" "$@"

@@ -11,7 +11,7 @@ kv_permissions=(
   --allow-read
   --allow-write
   --allow-sys
-  "--allow-env=KV_ADDR,KV_TLS,KV_TLS_TRANSITION,KV_POD,KV_POD_NAMESPACE,KV_HELM_RELEASE,KV_TOKEN,KV_REDIS_PASSWORD,KV_NEXT_PASSWORD_FILE,KV_HEALTH_SOCKET,KV_SELF,KV_OPEN_FILES,KV_MEMORY_LIMITS,HOME,XDG_STATE_HOME,JAVA_HOME,ZOOKEEPER_HOME,NOTIFY_SOCKET,$kv_aws"
+  "--allow-env=KV_ADDR,KV_TLS,KV_TLS_TRANSITION,KV_POD,KV_POD_NAMESPACE,KV_HELM_RELEASE,KV_TOKEN,KV_REDIS_PASSWORD,KV_NEXT_PASSWORD_FILE,KV_HEALTH_SOCKET,KV_SELF,KV_OPEN_FILES,KV_USER_DENO_DIR,KV_MEMORY_LIMITS,HOME,XDG_STATE_HOME,JAVA_HOME,ZOOKEEPER_HOME,NOTIFY_SOCKET,$kv_aws"
   --ignore-env
 )
 
@@ -25,9 +25,10 @@ kv_old=--initial-old-space-size=64,--heap-growing-percent=100,--external-memory-
 kv_marking=--no-incremental-marking-task,--concurrent-marking-max-worker-num=1
 # One thread per compiler: more would occupy all cores of a small machine.
 kv_helpers=--concurrent-maglev-max-threads=1,--concurrent-turbofan-max-threads=1
-# V8 optimizes early: by default it is still compiling after thousands of a queue's jobs, and each restart begins anew.
-# Its budget for inlining stays the default. A larger one takes longer to compile, and a job's code outgrows the CPU's cache.
-kv_tiering=--invocation-count-for-maglev=100,--invocation-count-for-turbofan=400
+# V8's quick compiler starts early, and its thorough one late. Otherwise that takes over half of a cold application's CPU
+# time, after each restart and in each new worker. In return, a busy queue costs more during its first 40,000 jobs or so.
+# V8's budget for inlining stays the default. A larger one takes longer to compile, and a job's code outgrows the CPU's cache.
+kv_tiering=--invocation-count-for-maglev=100,--invocation-count-for-turbofan=30000
 # Unrolling would make Lua's interpreter larger, and slower to compile.
 kv_wasm=--no-wasm-loop-unrolling,--no-wasm-loop-peeling
 # When idle, V8 returns memory, and drops most of its optimized code with it. By default it does so within half a minute, and
@@ -76,7 +77,7 @@ kv_starts_with() {
 # Also true for a command line that may name a program of the user's.
 kv_starts_processes() {
   [[ ${1:-} != server ]] || return 0
-  case " $* " in *" lock"*" -- "* | *" elect"*" -- "* | *" watch"*" -- "*) return 0 ;; esac
+  case " $* " in *" lock"*" -- "* | *" elect"*" -- "* | *" watch"*" -- "* | *" --session"*" -- "*) return 0 ;; esac
   # Flags may come before the command.
   [[ ${1:-} == up || (${1:-} == -* && " $* " == *" up "*) ]] || return 1
   local argument

@@ -6,7 +6,6 @@ import type { Io } from "../framework/io.ts";
 import type { Client } from "../../core/client/api.ts";
 import { messageOf, quietly } from "../../core/platform/errors.ts";
 import { size } from "../../core/platform/quantities.ts";
-import { readLines } from "../../core/platform/text_input.ts";
 import type { Ring } from "../../core/ring/ring.ts";
 
 /**
@@ -17,6 +16,8 @@ export async function confirmed({ io, flags }: Context, explanation: string): Pr
   if (flags.boolean("yes")) return true;
   if (!io.stdinIsTerminal) throw new UsageError("there is no terminal to ask for confirmation: add --yes");
   io.err('Type "yes" to go on:');
+  // Short commands import this file, and the reader takes long to load.
+  const { readLines } = await import("../../core/platform/text_input.ts");
   for await (const line of readLines(io.stdin(), "standard input")) {
     if (quietly(() => line.text().trim().toLowerCase()) === "yes") return true;
     break;

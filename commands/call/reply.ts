@@ -2,8 +2,9 @@
 
 import { type Context, printOutcome, printResult } from "../framework/command.ts";
 import { type Io, quoted } from "../framework/io.ts";
+import { printInSteps } from "../framework/long_output.ts";
 import { lastField } from "../keyspace/fields.ts";
-import type { ExactReply } from "../../core/frontend/embedded.ts";
+import type { ExactReply } from "../../core/frontend/pipe.ts";
 import { CommandError } from "../../core/keyspace/protocol/reply.ts";
 import { bytesFromBinary } from "../../core/platform/bytes.ts";
 import { KvError } from "../../core/platform/errors.ts";
@@ -13,15 +14,17 @@ import { ReplyError } from "../../core/router/calls.ts";
 const NIL = "(nil)";
 
 /** Prints the reply. If it is an error, it throws that as a `KvError`. */
-export function printReply(context: Context, reply: ExactReply, isRead: boolean): void {
+export async function printReply(context: Context, reply: ExactReply, isRead: boolean): Promise<void> {
   if (reply instanceof CommandError) {
     const { code, kind, message } = new ReplyError(reply.message);
     throw new KvError(code, `${kind} ${message}`.trimEnd());
   }
   const document = { reply: jsonOf(reply) };
   const text = linesOf(context.io, reply).map((line) => `${line}\n`).join("");
-  if (isRead) printResult(context, document, text);
-  else printOutcome(context, document, text, "the command has run");
+  // The reply to a write may be the only copy of what it has removed, so Ctrl-C does not cut it short.
+  if (!isRead) printOutcome(context, document, text, "the command has run");
+  else if (context.flags.text("output") === "json") printResult(context, document, text);
+  else await printInSteps(context.io, text);
 }
 
 function linesOf(io: Io, reply: ExactReply): string[] {

@@ -29,6 +29,8 @@ export interface Command {
   readonly takesDirectives?: boolean;
   /** True if a `--` after the most arguments that `arity` allows begins a command of the user's. */
   readonly takesCommand?: boolean;
+  /** A switch with which the command keeps running. It then takes a command, and is neither short-lived nor for the shell. */
+  readonly keepsRunningWith?: string;
   /** Returns the settings whose default differs for this command. */
   defaults?(typed: Context["typed"]): Partial<Config>;
   /** The allowed values of the first argument. Default: any. */

@@ -24,7 +24,10 @@ export function isFlag(word: string): boolean {
  */
 export function parseCommandLine(
   words: readonly string[],
-  command: Pick<Command, "flags" | "arity" | "usage" | "takesDirectives" | "takesCommand">,
+  command: Pick<
+    Command,
+    "flags" | "arity" | "usage" | "takesDirectives" | "takesCommand" | "keepsRunningWith"
+  >,
   settings: readonly string[],
 ): Pick<Context, "args" | "flags" | "typed" | "userCommand"> {
   const end = endOfOwnWords(words, command, settings);
@@ -48,13 +51,16 @@ export function parseCommandLine(
 /** Returns the index of the `--` that begins the user's command, or the number of words. An earlier `--` ends the flags. */
 export function endOfOwnWords(
   words: readonly string[],
-  { flags, takesCommand, arity: [, most] = [0, 0] }: Pick<Command, "flags" | "arity" | "takesCommand">,
+  command: Pick<Command, "flags" | "arity" | "takesCommand" | "keepsRunningWith">,
   settings: readonly string[],
 ): number {
-  if (!takesCommand) return words.length;
-  const end = words.findIndex((word, i) =>
-    word === "--" && splitCommandLine(words.slice(0, i), flags, settings).args.length >= most
-  );
+  const { flags, takesCommand, keepsRunningWith, arity: [, most] = [0, 0] } = command;
+  if (!takesCommand && keepsRunningWith === undefined) return words.length;
+  const end = words.findIndex((word, i) => {
+    if (word !== "--") return false;
+    const { args, typed } = splitCommandLine(words.slice(0, i), flags, settings);
+    return args.length >= most && (keepsRunningWith === undefined || typed[keepsRunningWith] === true);
+  });
   return end < 0 ? words.length : end;
 }
 

@@ -83,7 +83,7 @@ export async function importAof(
       const applying = {
         replayer,
         log: logOf(each),
-        checkpointAt: () => ({ jsonDialect }),
+        checkpointAt: () => ({ jsonDialect, streamWindow: conf.streamWindow }),
         committed,
         warn: status.warn,
       };

@@ -1,9 +1,10 @@
-/** Keys of all types and databases, for `kv get`, `list` and `watch`. */
+/** The flag --db, and the reads of keys of all types and databases. */
 
 import { DATABASES_MAX, LOW_DATABASES } from "../../core/platform/spaces.ts";
 import { databasesOf, lacksDatabaseText } from "../../core/ring/databases.ts";
-import { type Flag, flag, type FlagValues, UsageError } from "../framework/command.ts";
-import type { Client, Listed, ListOptions } from "../../core/client/api.ts";
+import { type Context, type Flag, flag, type FlagValues, UsageError } from "../framework/command.ts";
+import type { Client, Listed } from "../../core/client/api.ts";
+import { createClient } from "../../core/client/client.ts";
 import { LONG_STRING } from "../../core/keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../../core/platform/bytes.ts";
 import { KvError } from "../../core/platform/errors.ts";
@@ -35,6 +36,21 @@ export async function checkDatabaseExists(client: Client, db: number): Promise<v
 /** Checks the database that --db names, if it names one. */
 export async function checkDatabaseFlag(client: Client, flags: FlagValues): Promise<void> {
   if (flags.text("db") !== "all") await checkDatabaseExists(client, databaseOf(flags) ?? 0);
+}
+
+/** The companions of each client, by database, so that the commands of a shell share their connections. */
+const companions = new WeakMap<Client, Map<number, Client>>();
+
+/** Opens a client of the database that --db names. */
+export async function connectToDatabase({ flags, connect }: Context): Promise<Client> {
+  const db = databaseOf(flags) ?? 0;
+  const client = await connect();
+  if (db === 0) return client;
+  const opened = companions.get(client) ?? new Map<number, Client>();
+  const companion = opened.get(db) ??
+    client.attach(({ closed: _, ...options }) => createClient({ ...options, db }));
+  companions.set(client, opened.set(db, companion));
+  return companion;
 }
 
 const DESCRIBED_AT_ONCE = 64;
@@ -81,27 +97,6 @@ async function describeKeys(client: Client, db: number, keys: Uint8Array[]): Pro
     found.push(...infos.map((info) => info && listedOf(info)));
   }
   return found;
-}
-
-/**
- * Lists keys like `Client.list`, but in any database and with collections. Outside database 0 it leaves out the keys
- * that the user may not read.
- */
-export async function* listKeys(
-  client: Client,
-  db: number,
-  prefix: Uint8Array,
-  options: Pick<ListOptions, "keysOnly" | "limit" | "timeoutMs"> & { readonly after?: Uint8Array },
-): AsyncGenerator<Listed> {
-  if (db === 0) return yield* client.list(prefix, { ...options, collections: true });
-  const { after, keysOnly, limit: _, ...call } = options;
-  let from: Uint8Array | undefined = after === undefined ? new Uint8Array(0) : Uint8Array.of(...after, 0);
-  for (let left = options.limit ?? Number.MAX_SAFE_INTEGER; from !== undefined && left > 0;) {
-    const page = await client.databases.browse(db, prefix, { ...call, from, limit: left, values: !keysOnly });
-    for (const entry of page.entries) if ("key" in entry) yield listedOf(entry);
-    left -= page.entries.length;
-    from = page.next;
-  }
 }
 
 function listedOf({ type, ...rest }: Listed & { readonly type: string }): Listed {

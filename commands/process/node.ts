@@ -46,6 +46,7 @@ export async function runNode(context: Context, role: NodeRole): Promise<number>
     role,
     redisAddress: () => redis?.isOpen ? redis.address : undefined,
     announcement: () => redis?.isOpen ? redis.announcement : undefined,
+    portRules: () => redis?.rules,
   });
   const io = ignoringOutputErrors(context.io);
   announceNode(node, io);

@@ -145,6 +145,6 @@ async function joinGivenEnsemble(plan: ServerContext, peers: Peers, started: Sta
   const world = await realWorld(config, "zookeeper", credentials);
   started.add(() => Promise.resolve(world.transport.close()));
   const save = () => credentials.secrets.save(world.disk, directory);
-  const shared = await sharedZookeeper(config, world, { credentials, mayClose: true, save });
+  const shared = await sharedZookeeper(config, world, { credentials, isNode: true, save });
   return await joinEnsemble({ world, config, directory, credentials, ...shared, peers }, started);
 }

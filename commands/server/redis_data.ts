@@ -9,6 +9,7 @@ import {
   tombstoneOf,
 } from "../../core/host/server/append_log.ts";
 import { checkUnloadedFiles } from "../../core/host/server/data_files.ts";
+import { isDumpTombstone } from "../../core/host/redis/dump_tombstone.ts";
 import { bytesAt, KnownFiles, type RedisFile, singleFile } from "../../core/host/server/known_files.ts";
 import { pathOf } from "../../core/host/server/plan.ts";
 import type { ServerContext } from "./context.ts";
@@ -63,6 +64,7 @@ function dataToLoad(plan: ServerContext, isAlone: boolean, isResumed: boolean): 
   const hasOtherSource = conf.replicaof.length > 0 || "restore-from" in plan.typed;
   const data = hasOtherSource && !isResumed ? undefined : redisData(plan);
   if (data === undefined) {
+    if (isAlone && !hasOtherSource) refuseDumpTombstone(plan);
     if (!isResumed) return undefined;
     throw new KvError(
       "refused",
@@ -95,7 +97,19 @@ function refuseClusterNode(plan: ServerContext): void {
 
 function presentDump(plan: ServerContext): RedisFile | undefined {
   const path = pathOf(plan, "dbfilename");
-  return path !== undefined && ifExists(path, Deno.statSync)?.size ? singleFile(path) : undefined;
+  const hasKeys = path !== undefined && ifExists(path, Deno.statSync)?.size && !isDumpTombstone(path);
+  return hasKeys ? singleFile(path) : undefined;
+}
+
+/** Throws if the RDB file was set aside. A server without a store would otherwise begin empty, and save that. */
+function refuseDumpTombstone(plan: ServerContext): void {
+  const path = pathOf(plan, "dbfilename");
+  if (path === undefined || !isDumpTombstone(path)) return;
+  throw new KvError(
+    "refused",
+    `${path} shows that kv has had data here, but ${plan.directory} has none. Put that store back. To begin anew, ` +
+      "delete the first file, or replace it by the older dump that it names",
+  );
 }
 
 /** Whether a log may be the instance's data. A command line may have lost its `appendonly yes`. */

@@ -89,6 +89,17 @@ export class RedisFiles {
     this.savePoints?.stop();
   }
 
+  /** Keeps Redis from starting on the RDB file, after a stop that has left its save out. */
+  async setDumpAside(): Promise<void> {
+    const { io } = this.plan;
+    try {
+      const keptAt = await this.dumpFile?.setAside();
+      if (keptAt !== undefined) io.err(`the RDB file lacks the last writes, so it is kept as ${keptAt}`);
+    } catch (error) {
+      io.err(`warning: do not start Redis on the RDB file, which lacks the last writes: ${messageOf(error)}`);
+    }
+  }
+
   /** Begins to obey the save points, as the clients of this front end are served. */
   startSaving(frontEnd: Server): void {
     this.savePoints = new SavePoints(frontEnd, this.#savedRows);

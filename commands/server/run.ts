@@ -82,6 +82,9 @@ export async function runServer(context: Context): Promise<number> {
   tighten(plan.directory, stderrLog(plan.config.logLevel, "server"));
   cleanup.defer(writePid(plan));
   for (const line of plan.remarks) plan.io.err(line);
+  let owesSave = false;
+  // This comes after the server's stop, so that it delays no hand-over.
+  cleanup.defer(() => owesSave ? files.setDumpAside() : undefined);
   cleanup.defer(() => server.stop());
   cleanup.defer(() => files.stop());
   const supervisor = new Supervisor(plan);
@@ -105,16 +108,22 @@ export async function runServer(context: Context): Promise<number> {
   });
   try {
     const wish = await Promise.race([ended, serving, files.failed]);
+    const { savePoints } = files;
+    // Its peers go on taking writes, so a machine can have no better file than that of SHUTDOWN SAVE.
+    const hasLastSave = !machine.isAlone && wish === "saved";
+    owesSave = !hasLastSave && savePoints?.savesAtStop(wish) === true;
     // A machine with peers must hand its work over at once.
-    if (machine.isAlone && files.savePoints?.savesAtStop(wish)) {
+    if (machine.isAlone && owesSave) {
       supervisor.saving();
       await port.close();
       // Native clients and `kv redis` write through the node's port, from which the save reads.
       await node().endWrites();
-      await files.savePoints.saveAtStop();
+      await savePoints?.saveAtStop();
+      owesSave = false;
     }
   } catch (error) {
     if (!(error instanceof DrainedError)) throw lossAtStop() ?? error;
+    owesSave = files.savePoints?.savesAtStop("default") === true;
     await server.stop();
     supervisor.drained();
     await idle(plan, error, ended);

@@ -17,14 +17,11 @@ const OUTSIDE_ONLY = [
   "standby",
   "redis",
   "lock",
-  "elect",
   "export",
   "import",
   "completion",
   "licenses",
 ];
-/** The commands that work only on the keys of database 0. */
-const DATABASE_0_ONLY = ["put", "del", "add", "expire", "txn", "dump", "explain"];
 /** The commands that read a VALUE of `-` from standard input. */
 const READS_VALUES = ["put", "txn"];
 /** The shell's own commands, with their usage and summary. */
@@ -89,11 +86,6 @@ export class Shell {
     }
     const command = await this.commands.load(name);
     const typed = commandLine(rest, command);
-    if (this.db !== 0 && DATABASE_0_ONLY.includes(name)) {
-      throw new UsageError(
-        `${name} works only on database 0, and ${this.db} is selected: type select 0, or use call`,
-      );
-    }
     if (this.db !== 0 && command.flags.some((flag) => flag.name === "db")) typed.unshift(`--db=${this.db}`);
     // The standard input of a script is the script.
     const isDashText = !io.stdinIsTerminal || !(READS_VALUES.includes(name) && hasBareDash(rest));
@@ -117,7 +109,7 @@ export class Shell {
   async #overview(): Promise<string> {
     const commands = this.names.filter((name) => !(name in BUILT_IN)).map(async (name) => {
       const { usage, summary } = await this.commands.load(name);
-      const short = usage.replace(" [flags]", "");
+      const short = usage.replace(" [flags]", "").replace(" [-- COMMAND...]", "");
       return [short.length > USAGE_WIDTH ? `${name} ...` : short, summary] as const;
     });
     const rows = [...await Promise.all(commands), ...Object.values(BUILT_IN)];
@@ -142,7 +134,7 @@ function hasBareDash(words: readonly Word[]): boolean {
  * Converts the words of a shell line to those that would be typed after `kv NAME`. In the shell, only an unquoted word
  * that begins with two dashes is a flag.
  */
-function commandLine(words: readonly Word[], { flags }: Command): string[] {
+export function commandLine(words: readonly Word[], { flags }: Command): string[] {
   const switches = [
     "--help",
     ...flags.filter(({ value }) => value === undefined).map(({ name }) => `--${name}`),

@@ -47,7 +47,9 @@ export async function startInProcess(
   const { config } = plan;
   const isOnlyNode = plan.present.length + plan.fresh.length === 1;
   await startNodes(plan, async (node) => {
-    const world = { ...await realWorld(plan.config, node.name, credentials), isOneProcess: true };
+    // The nodes share one event loop, so no probe of the CPU could tell them apart. Each would keep a core busy.
+    const { processor: _, ...ports } = await realWorld(plan.config, node.name, credentials);
+    const world = { ...ports, isOneProcess: true };
     const server = new DataNode({
       world,
       coordinator,

@@ -39,7 +39,8 @@ export async function openRedis(
   const place = placeOf(flags, config);
   if (place === undefined) return undefined;
   const { RedisPort } = await import("../../core/host/redis/port.ts");
-  const port = new RedisPort({ ...place, config, credentials: started.credentials });
+  const isOneProcess = !flags.boolean("zookeeper");
+  const port = new RedisPort({ ...place, config, credentials: started.credentials, isOneProcess });
   started.add(() => port.close());
   await port.open(masters, started.nodes);
   started.servers.push(port.source);

@@ -8,7 +8,8 @@
 import { Acl, OPEN_DEFAULT } from "./rules.ts";
 import { editing, withUserChange } from "./users.ts";
 import { known } from "../platform/assert.ts";
-import { DEFAULT_USER, hashOfPassword, tokenHashOfPassword } from "../platform/password.ts";
+import { DEFAULT_USER } from "../platform/password.ts";
+import { hashOfPassword, tokenHashOfPassword } from "../platform/password_hash.ts";
 import { membersOf, type Ring } from "../ring/ring.ts";
 import type { ChangeUserRequest, ConfiguredPassword, UserEdit } from "../../proto/gen/kv/v1/admin.ts";
 import type { Password, User } from "../../proto/gen/kv/v1/ring.ts";

@@ -96,6 +96,14 @@ export function permissionsOf(caller: Caller): Permissions | undefined {
   return caller.permissions;
 }
 
+/** Why the caller may not read or write in the database; undefined if it may. As at a Redis port, all but 0 take SELECT. */
+export function databaseRefusal(caller: Caller, db: number): KvError | undefined {
+  const rights = db === 0 ? undefined : permissionsOf(caller);
+  if (rights === undefined || rights.mayRunAny([`select|${db}`])) return undefined;
+  const problem = `the user ${rights.name} may not use database ${db}`;
+  return new KvError("forbidden", `${problem}. That takes the command select: see kv help user`);
+}
+
 /** Why the caller may not use the channel or pattern, a binary string; undefined if it may. */
 export function channelRefusal(caller: Caller, use: ChannelUse, name: string): KvError | undefined {
   const rights = permissionsOf(caller);

@@ -3,7 +3,8 @@
 import { CATEGORIES, EMPTY_CATEGORIES, words } from "./categories.ts";
 import { Grants, isWord } from "./grants.ts";
 import { Right } from "./needs.ts";
-import { DEFAULT_USER, hashOfPassword } from "../platform/password.ts";
+import { DEFAULT_USER } from "../platform/password.ts";
+import { hashOfPassword } from "../platform/password_hash.ts";
 import { KeyAccess, type Rule, type User } from "../../proto/gen/kv/v1/ring.ts";
 
 export const ALL_RIGHTS = ["~*", "&*", "+@all"];

@@ -41,7 +41,8 @@ export interface ListedKey {
 export async function* keysIn(
   { client, clock }: { readonly client: Client; readonly clock: Clock },
   { prefix, db }: Scope,
-  options: Pick<ListOptions, "keysOnly" | "roots" | "takesPartialCopy" | "timeoutMs"> = {},
+  options: Pick<ListOptions, "keysOnly" | "roots" | "takesPartialCopy" | "withoutSessions" | "timeoutMs"> =
+    {},
 ): AsyncGenerator<ListedKey> {
   // No range has the empty key.
   const emptyKey = async (space: number) => {

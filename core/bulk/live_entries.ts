@@ -8,7 +8,7 @@ import { bytesOfItems, isCollectionType } from "../keyspace/transit/parts.ts";
 import { type Entry, NO_VALUE } from "./entry.ts";
 import { keyName } from "./key_list.ts";
 import { keysIn, type ListedKey, type Scope } from "./listing.ts";
-import type { Client } from "../client/api.ts";
+import type { Client, ListOptions } from "../client/api.ts";
 import { LONG_STRING } from "../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
@@ -42,9 +42,10 @@ export async function* entriesIn(
   client: Client,
   surroundings: Surroundings,
   scope: Scope,
+  options?: Pick<ListOptions, "withoutSessions">,
 ): AsyncGenerator<Entry> {
   const batch = await Batch.open(client, surroundings);
-  for await (const listed of keysIn({ client, clock: surroundings.clock }, scope)) {
+  for await (const listed of keysIn({ client, clock: surroundings.clock }, scope, options)) {
     if (!batch.takes(listed)) {
       for await (const group of batch.read()) yield* group;
     }
@@ -56,7 +57,7 @@ export async function* entriesIn(
 
 /**
  * Yields the entries of {@link entriesIn} in groups of bounded size, with keys and members in any order. That is cheaper,
- * since most small collections then come with the listing.
+ * since most small collections then come with the listing. Like an export, it leaves out the keys of sessions.
  */
 export async function* entryGroupsIn(
   client: Client,
@@ -66,7 +67,8 @@ export async function* entryGroupsIn(
   const batch = await Batch.open(client, surroundings);
   const group: Entry[] = [];
   let bytes = 0;
-  for await (const listed of keysIn({ client, clock: surroundings.clock }, scope, { roots: true })) {
+  const options = { roots: true, withoutSessions: true };
+  for await (const listed of keysIn({ client, clock: surroundings.clock }, scope, options)) {
     const entry = listedEntryOf(listed);
     if (entry === undefined) {
       if (!batch.takes(listed)) yield* batch.read();

@@ -6,7 +6,7 @@
  */
 
 import type { KvError } from "../platform/errors.ts";
-import type { Address, World } from "../platform/ports.ts";
+import type { Address, Transport, World } from "../platform/ports.ts";
 import type { NodeRef, Ring, RingNode } from "../ring/ring.ts";
 import type {
   ArchiveReply,
@@ -248,6 +248,21 @@ export interface Lock extends AsyncDisposable {
   release(): Promise<void>;
 }
 
+export interface SessionOptions extends CallOptions {
+  /** The session's keys are gone this long after its last renewal. Default: 10,000. At most a day. */
+  readonly ttlMs?: number;
+}
+
+/** Keeps keys alive until `close`, or the end of an `await using`. */
+export interface Session extends AsyncDisposable {
+  /** Stores the value, and attaches the key. Any other write of the key detaches it. */
+  put(key: Key, value: Value, options?: WriteOptions): Promise<WriteResult>;
+  /** Aborts before a key expires, if the session could not be renewed in time, and when the client is closed. */
+  readonly lost: AbortSignal;
+  /** Deletes the attached keys. It never rejects, since they expire in any case. */
+  close(): Promise<void>;
+}
+
 /**
  * An event of a watch. `ready`: all existing entries have been reported, and changes follow. `gap`: changes may be
  * missing; for each key that changed meanwhile, its latest state follows.
@@ -270,13 +285,15 @@ export type Change =
  * `cursor`: a watch that resumes from it gets all changes after the events so far.
  */
 export type WatchMark =
-  | { readonly type: "reset"; readonly reason: "no-cursor" | "too-old" | "other-cluster" }
+  | { readonly type: "reset"; readonly reason: "no-cursor" | "too-old" | "other-cluster" | "other-history" }
   | { readonly type: "cursor"; readonly cursor: string };
 
 /** The options of the calls that list or describe keys. */
 interface ListingOptions extends CallOptions {
   /** For the load of a followed Redis: do not reject while the cluster has only a part of its keys. */
   readonly takesPartialCopy?: boolean;
+  /** For an export: leave out the keys of sessions. Nothing would delete them in the copy. */
+  readonly withoutSessions?: boolean;
 }
 
 /** The options of `Client.list`. `timeoutMs` applies to each page. */
@@ -354,6 +371,10 @@ export interface Databases {
    * if it may read none.
    */
   browse(db: number, prefix: Key, options?: BrowseOptions): Promise<BrowsePage>;
+  /** Like {@link Client.list}, in this database, and with collections. */
+  list(db: number, prefix: Key, options?: Omit<ListOptions, "collections">): AsyncIterable<Listed>;
+  /** Like {@link Client.count}, in this database. */
+  count(db: number, prefix: Key, options?: CallOptions): Promise<number>;
   /** Resolves with the description of a key, or with undefined if the key does not exist. */
   describe(db: number, key: Key, options?: DescribeOptions): Promise<KeyInfo | undefined>;
   /** Fetches one page of keys for Redis' SCAN, from the owner of the first of the request's slots. */
@@ -384,9 +405,9 @@ export interface Databases {
   killScripts(options?: CallOptions): Promise<number>;
   /**
    * Pauses active expiry for this long at the owners that reply: they delete an expired key only when a command touches
-   * it. A duration of 0 ends the pause.
+   * it. A duration of 0 ends the pause. `holdsReads` tells them that the pause of the clients is not only for writes.
    */
-  pauseExpiry(durationMs: number, options?: CallOptions): Promise<void>;
+  pauseExpiry(durationMs: number, options?: CallOptions & { readonly holdsReads?: boolean }): Promise<void>;
   /** Watches keys of one database, like `Client.watch`. Every write of a collection is reported as a put. */
   watch(db: number, what: Key | { readonly prefix: Key }, options?: CallOptions): AsyncIterable<Change>;
 }
@@ -553,6 +574,8 @@ export interface Admin {
  * code it has not, and never will. "overloaded" means that this client has 10,000 operations or 64 MiB in flight.
  */
 export interface Client {
+  /** The Redis database of the client's keys. Only `databases`, `snapshot` and `fill` reach the others. */
+  readonly db: number;
   /** Reads a key. Resolves with undefined if the key has no value. */
   get(key: Key, options?: GetOptions): Promise<Versioned | undefined>;
   put(key: Key, value: Value, options?: PutOptions): Promise<WriteResult>;
@@ -562,7 +585,7 @@ export interface Client {
    * an integer, or the sum is beyond `Number.MAX_SAFE_INTEGER`. `ttlMs` runs from the first add.
    */
   add(key: Key, by?: number, options?: TtlOptions): Promise<Sum>;
-  /** Gives a string this TTL, or none if it is undefined. The outcome is "not-found" if the key has no value. */
+  /** Gives a key of any type this TTL, or none if it is undefined. The outcome is "not-found" if the key has no value. */
   expire(key: Key, ttlMs: number | undefined, options?: WriteOptions): Promise<WriteResult>;
 
   /**
@@ -620,6 +643,8 @@ export interface Client {
 
   /** Waits for the lock, which is the key `name`, and renews it until the release. See `lock.ts`. */
   lock(name: string, options?: LockOptions): Promise<Lock>;
+  /** Opens a session, and renews it until it is closed. See `session.ts`. */
+  session(options?: SessionOptions): Promise<Session>;
 
   /** Resolves with the newest ring that the client knows. If it has none yet, it waits for the first. */
   ring(options?: CallOptions): Promise<Ring>;
@@ -652,6 +677,13 @@ export interface ClientOptions extends Pick<World, "clock" | "random" | "transpo
   readonly timeoutMs?: number;
   /** How often the client checks that the server that sends it the ring is alive. Default: 300. */
   readonly pingPeriodMs?: number;
+  /** The Redis database of the client's keys. Default: 0. Calls fail if the cluster lacks it. */
+  readonly db?: number;
+  /**
+   * Opens another transport, on which the server's password gives only the rights of Redis' user `default`. It is absent
+   * with TLS, where no password gives more than its user's rights.
+   */
+  readonly openAsDefaultUser?: (() => Transport) | undefined;
   /** Called when the client has been closed. The client does not close the transport, which may be shared. */
   readonly closed?: () => void;
 }

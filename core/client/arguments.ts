@@ -2,7 +2,7 @@
 
 import { bytesFromText, copyOf } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
-import { TTL_MS_MAX } from "../platform/limits.ts";
+import { SESSION_TTL_MS_MAX, TTL_MS_MAX } from "../platform/limits.ts";
 import { MESSAGE_BYTES_MAX } from "../rpc/messages.ts";
 
 /** The bytes of a request message that are set aside for everything but its key and value. */
@@ -35,4 +35,16 @@ export function checkedTtlMs(ttlMs: number | undefined): number {
   if (ttlMs === undefined) return 0;
   if (ttlMs > 0 && ttlMs <= TTL_MS_MAX) return Math.ceil(ttlMs);
   throw new KvError("invalid", `ttlMs ${ttlMs} is not a number of milliseconds above 0, up to 100 years`);
+}
+
+/** Throws unless a session can have this TTL. */
+export function checkSessionTtl(ttlMs: number | undefined): void {
+  if (ttlMs === undefined || (ttlMs > 0 && ttlMs <= SESSION_TTL_MS_MAX)) return;
+  throw new KvError("invalid", `a session's TTL must be above 0 and at most a day, and ${ttlMs} ms is not`);
+}
+
+/** Returns `db` if it can be the number of a database, and throws otherwise. The cluster has the upper limit. */
+export function checkedDatabase(db: number): number {
+  if (db === db >>> 0) return db;
+  throw new KvError("invalid", `${db} is not the number of a database`);
 }

@@ -16,6 +16,8 @@ import type {
   Lock,
   LockOptions,
   PutOptions,
+  Session,
+  SessionOptions,
   SnapshotSink,
   Sum,
   TransactionWork,
@@ -26,14 +28,14 @@ import type {
   WriteOptions,
   WriteResult,
 } from "./api.ts";
-import { bytesOf, checkedTtlMs, checkSizes } from "./arguments.ts";
+import { bytesOf, checkedDatabase, checkedTtlMs, checkSessionTtl, checkSizes } from "./arguments.ts";
 import { deleteAll, writeAll } from "./bulk.ts";
 import { browse, describe, killScripts, pauseExpiry, scan, sizes, usage } from "./databases.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { fill } from "./fill.ts";
 import { checkLevel } from "./level.ts";
 import { count, list } from "./listing.ts";
-import type { CallContext } from "./owners.ts";
+import { type CallContext, waitForRing } from "./owners.ts";
 import { Locks } from "./lock.ts";
 import type { LockStore } from "./lock/store.ts";
 import { isTicket } from "../ring/tickets.ts";
@@ -41,6 +43,7 @@ import { type Answer, Operation, versioned } from "./operation.ts";
 import { RingSource } from "./ring_source.ts";
 import { cursor, indexes, search } from "./search.ts";
 import { Servers } from "./servers.ts";
+import { ClientSession, type SessionStore } from "./session.ts";
 import { takeSnapshot } from "./snapshot.ts";
 import { TransactionRunner, type TransactionStore } from "./transaction.ts";
 import { Watch, type WatchTarget } from "./watch.ts";
@@ -78,6 +81,7 @@ export function createClient(options: ClientOptions): Client {
 }
 
 class KvClient implements Client {
+  readonly db: number;
   readonly #source: RingSource;
   readonly #dispatcher: Dispatcher;
   readonly #locks: Locks;
@@ -96,6 +100,12 @@ class KvClient implements Client {
         options,
         (context) => browse(context, checkedDatabase(db), boundOf(prefix, "the prefix"), options),
       ),
+    list: (db, prefix, options) => this.#list(checkedDatabase(db), prefix, { ...options, collections: true }),
+    count: (db, prefix, options) =>
+      this.#scoped(
+        options,
+        (context) => count({ ...context, db: checkedDatabase(db) }, rangeOfPrefix(prefix)),
+      ),
     scan: (request, options) => this.#scoped(options, (context) => scan(context, request)),
     sizes: (request, options) => this.#scoped(options, (context) => sizes(context, request)),
     indexes: (key, options) => this.#scoped(options, (context) => indexes(context, key)),
@@ -105,17 +115,18 @@ class KvClient implements Client {
     usage: (options) => this.#scoped(options, (context) => usage(context, options?.withRunningTimes)),
     killScripts: (options) => this.#scoped(options, killScripts),
     pauseExpiry: (durationMs, options) =>
-      this.#scoped(options, (context) => pauseExpiry(context, durationMs)),
+      this.#scoped(options, (context) => pauseExpiry(context, durationMs, options?.holdsReads)),
     describe: (db, key, options = {}) =>
       this.#scoped(
         options,
         (context) => describe(context, checkedDatabase(db), boundOf(key, "the key"), options),
       ),
-    watch: (db, what, options) => this.#plainWatch(what, options, { db: checkedDatabase(db) }),
+    watch: (db, what, options) => this.#plainWatch(what, options, { db: checkedDatabase(db), types: true }),
   };
 
   constructor(private readonly options: ClientOptions) {
     const { clock, random, log } = options;
+    this.db = checkedDatabase(options.db ?? 0);
     this.#timeoutMs = checkedTimeoutMs(options.timeoutMs ?? TIMEOUT_MS);
     this.#source = new RingSource(options);
     this.#dispatcher = new Dispatcher(options, this.#source);
@@ -200,6 +211,10 @@ class KvClient implements Client {
   }
 
   list(prefix: Key, options: ListOptions = {}): AsyncIterable<Listed> {
+    return this.#list(this.db, prefix, options);
+  }
+
+  #list(db: number, prefix: Key, options: ListOptions): AsyncIterable<Listed> {
     const { after, limit = Infinity, reverse = false } = options;
     const { keysOnly = false, partial = false, collections = false, roots = false } = options;
     if (!(limit >= 0)) throw new KvError("invalid", `limit ${limit} is not a number of keys`);
@@ -213,13 +228,14 @@ class KvClient implements Client {
       roots,
       reverse,
       takesPartialCopy: options.takesPartialCopy,
+      withoutSessions: options.withoutSessions,
       hides: isTicket,
     };
-    return list(this.#context(options), range, settings, options.signal);
+    return list({ ...this.#context(options), db }, range, settings, options.signal);
   }
 
   count(prefix: Key, options?: CallOptions): Promise<number> {
-    return this.#scoped(options, (context) => count(context, rangeOfPrefix(prefix)));
+    return this.databases.count(this.db, prefix, options);
   }
 
   deleteAll(prefix: Key, options?: CallOptions): Promise<number> {
@@ -241,7 +257,7 @@ class KvClient implements Client {
   }
 
   watch(what: Key | { readonly prefix: Key }, options?: CallOptions): AsyncIterableIterator<Change> {
-    return this.#plainWatch(what, options, {});
+    return this.#plainWatch(what, options, { db: this.db });
   }
 
   resumeWatch(
@@ -249,14 +265,14 @@ class KvClient implements Client {
     cursor: string,
     options?: CallOptions,
   ): AsyncIterableIterator<Change | WatchMark> {
-    return this.#watch(what, options, { cursor });
+    return this.#watch(what, options, { db: this.db, cursor });
   }
 
   /** Opens a watch without a cursor, which reports no `WatchMark`. */
   #plainWatch(
     what: Key | { readonly prefix: Key },
     options: CallOptions | undefined,
-    where: Pick<WatchTarget, "db">,
+    where: Pick<WatchTarget, "db" | "types">,
   ): AsyncIterableIterator<Change> {
     return this.#watch(what, options, where) as AsyncIterableIterator<Change>;
   }
@@ -264,7 +280,7 @@ class KvClient implements Client {
   #watch(
     what: Key | { readonly prefix: Key },
     options: CallOptions | undefined,
-    where: Pick<WatchTarget, "db" | "cursor">,
+    where: Pick<WatchTarget, "db" | "types" | "cursor">,
   ): Watch {
     const context = { ...this.#context(options), stalled: (error: KvError) => this.#warnOfStall(error) };
     if (typeof what === "object" && "prefix" in what) {
@@ -289,6 +305,15 @@ class KvClient implements Client {
       throw new KvError("invalid", "waitMs NaN is not a number of milliseconds");
     }
     return await this.#locks.acquire(name, { ...options, timeoutMs: this.#timeoutOf(options) });
+  }
+
+  async session(options: SessionOptions = {}): Promise<Session> {
+    const { clock, random, log } = this.options;
+    checkSessionTtl(options.ttlMs);
+    const ring = await this.#scoped(options, waitForRing);
+    checkLevel(ring, "a session");
+    const context = { clock, random, log, store: this.#sessionStore(), closing: this.#closing.signal };
+    return new ClientSession({ ...context, layout: ring.settings }, options.ttlMs);
   }
 
   ring(options?: CallOptions): Promise<Ring> {
@@ -351,9 +376,20 @@ class KvClient implements Client {
     };
   }
 
+  /** Returns the operations that sessions use. All but the put bypass the in-flight limit, as those of locks do. */
+  #sessionStore(): SessionStore {
+    return {
+      put: (id, key, value, options) =>
+        this.#unlessFull(() => this.#run(OperationKind.PUT, key, value, options, false, id)),
+      send: (kind, { id, key }, options) => this.#run(kind, key, NO_VALUE, options, false, id),
+      timeoutOf: (options) => this.#timeoutOf(options),
+    };
+  }
+
   #context(options: CallOptions | undefined, signal = this.#closing.signal): CallContext {
     const { clock, random, transport } = this.options;
-    return { clock, random, transport, source: this.#source, signal, timeoutMs: this.#timeoutOf(options) };
+    const timeoutMs = this.#timeoutOf(options);
+    return { clock, random, transport, source: this.#source, db: this.db, signal, timeoutMs };
   }
 
   /** Runs `work` with a signal that aborts with the caller's, or when the client is closed. */
@@ -403,6 +439,7 @@ class KvClient implements Client {
     value: Value,
     options: (WriteOptions & TtlOptions) | undefined,
     isLock = false,
+    session?: Uint8Array,
   ): Promise<T> {
     const signal = options?.signal;
     let operation: Operation | undefined;
@@ -431,6 +468,8 @@ class KvClient implements Client {
         reject,
       );
       operation.isLock = isLock;
+      operation.session = session;
+      operation.db = this.db;
       this.#dispatcher.start(operation);
     }) as Promise<T>;
     // When the client is closed, the dispatcher ends its operations.
@@ -468,12 +507,6 @@ function rangeAfter({ from, until }: Range, key: Uint8Array, isReverse: boolean)
   // An empty bound would be open. No key is below ZERO either.
   const end = key.length === 0 ? ZERO : key;
   return { from, until: until.length === 0 || Buffer.compare(end, until) < 0 ? end : until };
-}
-
-/** Returns `db` if it can be the number of a database, and throws otherwise. The servers check the upper limit. */
-function checkedDatabase(db: number): number {
-  if (db === db >>> 0) return db;
-  throw new KvError("invalid", `${db} is not the number of a database`);
 }
 
 function checkedTimeoutMs(timeoutMs: number): number {

@@ -4,12 +4,15 @@ import type { Client } from "./api.ts";
 import { credentialsOf, type Login } from "./login.ts";
 import { openClient, type OpenOptions } from "./open.ts";
 import { certificatesIn } from "../tls/certificates.ts";
+import { tokenOfClient } from "../platform/password_hash.ts";
 import type { LogLevel } from "../platform/ports.ts";
 import { environment, stderrLog, systemClock } from "../platform/system.ts";
 import type { TlsTransition } from "../tls/transition.ts";
 import { clientTransport } from "../rpc/client.ts";
 
-export interface ConnectOptions extends Omit<OpenOptions, "log" | "certificates"> {
+export interface ConnectOptions extends Omit<OpenOptions, "log" | "certificates" | "passwordToken"> {
+  /** The password of a `kv server` without TLS. Default: the environment variable KV_REDIS_PASSWORD. */
+  readonly password?: string | undefined;
   /** The least severe messages that the client writes to standard error; default "warn". */
   readonly logLevel?: LogLevel;
   /** A directory with certificates, or "off"; default: the environment variable KV_TLS. */
@@ -30,7 +33,9 @@ export function connect(addresses?: string, options: ConnectOptions = {}): Clien
   const certificates = certificatesIn(tls, { clock: systemClock, log }, transition);
   try {
     const credentials = login && credentialsOf(login, certificates && { isServer: certificates.namesServer });
-    return openClient(addresses, { ...others, ...credentials, log, certificates }, clientTransport);
+    const { password, ...rest } = { ...others, ...credentials };
+    const passwordToken = tokenOfClient(password);
+    return openClient(addresses, { ...rest, passwordToken, log, certificates }, clientTransport);
   } catch (error) {
     certificates?.close();
     throw error;

@@ -75,12 +75,16 @@ export async function killScripts(context: CallContext): Promise<number> {
 }
 
 /** Pauses active expiry at the owners for this long. A duration of 0 ends the pause. */
-export async function pauseExpiry(context: CallContext, durationMs: number): Promise<void> {
+export async function pauseExpiry(
+  context: CallContext,
+  durationMs: number,
+  holdsReads?: boolean,
+): Promise<void> {
   const deadlineMs = deadlineOf(context);
   const ring = await waitForRing(context);
   const all = [...ring.slots.keys()];
   if (durationMs === 0) await askOwners(context, databases.resumeExpiry, () => ({}), all, deadlineMs);
-  else await askOwners(context, databases.pauseExpiry, () => ({ durationMs }), all, deadlineMs);
+  else await askOwners(context, databases.pauseExpiry, () => ({ durationMs, holdsReads }), all, deadlineMs);
 }
 
 /** Returns one page of the keys and directories under a prefix, merged from the pages of all owners. */
@@ -105,6 +109,7 @@ export async function browse(
     limit: Math.min(limit, LIMIT),
     values,
     takesPartialCopy: options.takesPartialCopy,
+    withoutSessions: options.withoutSessions,
   };
   const request = (slots: number[]) => ({ ...query, slots });
   const { parts, failure } = await askOwners(context, databases.browse, request, slots, deadlineMs);
@@ -131,11 +136,11 @@ export async function describe(
   context: CallContext,
   db: number,
   key: Uint8Array,
-  { value = false, knownVersion = 0, takesPartialCopy }: DescribeOptions,
+  { value = false, knownVersion = 0, takesPartialCopy, withoutSessions }: DescribeOptions,
 ): Promise<KeyInfo | undefined> {
   const deadlineMs = deadlineOf(context);
   const slot = slotOfBytes((await waitForRing(context)).settings, key);
-  const request = () => ({ db, key, value, knownVersion, takesPartialCopy });
+  const request = () => ({ db, key, value, knownVersion, takesPartialCopy, withoutSessions });
   const { parts, failure } = await askOwners(context, databases.describe, request, [slot], deadlineMs);
   if (failure !== undefined) throw failure;
   const entry = parts[0]?.reply.entries[0];

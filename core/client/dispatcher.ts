@@ -2,6 +2,7 @@
 
 import { closedError } from "./abort.ts";
 import { Connection, type ConnectionListener } from "./connection.ts";
+import { databaseObstacle } from "./level.ts";
 import type { StreamPorts } from "./node_stream.ts";
 import { answerOf, changedNothing, type Operation, WriteIds } from "./operation.ts";
 import type { RingListener, RingSource } from "./ring_source.ts";
@@ -167,6 +168,8 @@ export class Dispatcher implements ConnectionListener, RingListener {
   #route(operation: Operation): void {
     const connection = this.#ownerOf(operation);
     if (connection === undefined) return this.#wait(operation, Infinity, 0);
+    const obstacle = databaseObstacle(this.source.current!, operation.db);
+    if (obstacle !== undefined) return this.#fail(operation, obstacle);
     if (connection.lastError !== undefined) this.#openSuccessors(operation);
     if (operation.state === "waiting") this.#waiting.delete(operation);
     connection.add(operation);

@@ -36,6 +36,7 @@ interface ListSettings {
   readonly roots?: boolean;
   readonly reverse?: boolean;
   readonly takesPartialCopy?: boolean | undefined;
+  readonly withoutSessions?: boolean | undefined;
   /** The slots to list. Default: all. */
   readonly slots?: readonly number[];
   /** Tells which keys to leave out of the list. They do not count against the limit. */
@@ -95,12 +96,14 @@ async function* mergedPages(
     const share = Math.ceil(1.5 * left / Math.max(ring.nodes.length, 1)) + 2;
     const query = {
       ...range,
+      ...databaseField(context),
       limit: share > UINT32_MAX ? 0 : share,
       keysOnly: settings.keysOnly,
       ...settings.collections ? { types: true } : {},
       ...settings.roots ? { roots: true } : {},
       ...reverse ? { reverse } : {},
       ...settings.takesPartialCopy ? { takesPartialCopy: true } : {},
+      ...settings.withoutSessions ? { withoutSessions: true } : {},
     };
     const pages = await Promise.all(drained.map((cursor) => nextPages(context, cursor, query, deadlineMs)));
     failure ??= pages.find((page) => page.failure !== undefined)?.failure;
@@ -149,8 +152,13 @@ async function nextPages(
 export async function count(context: CallContext, range: Range): Promise<number> {
   const deadlineMs = deadlineOf(context);
   const ring = await waitForRing(context);
-  const request = (slots: number[]) => ({ ...range, slots, limit: 0, keysOnly: true, withoutWaiters: true });
+  const query = { ...range, ...databaseField(context), limit: 0, keysOnly: true, withoutWaiters: true };
+  const request = (slots: number[]) => ({ ...query, slots });
   const { parts, failure } = await askOwners(context, kv.count, request, [...ring.slots.keys()], deadlineMs);
   if (failure !== undefined) throw failure;
   return parts.reduce((sum, { reply }) => sum + reply.keys, 0);
+}
+
+function databaseField({ db = 0 }: CallContext): Pick<ListRequest, "db"> {
+  return db === 0 ? {} : { db };
 }

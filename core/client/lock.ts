@@ -9,11 +9,12 @@
 
 import { abortable, deferred, Scope } from "./abort.ts";
 import type { Key, Lock, LockOptions } from "./api.ts";
+import { checkLevel } from "./level.ts";
 import { pause } from "./owners.ts";
 import { contentOf } from "./lock/content.ts";
 import { giveBack, HeldLock, NO_VERSION } from "./lock/held.ts";
 import type { Claim, LockContext } from "./lock/store.ts";
-import { Ticket } from "./lock/ticket.ts";
+import { isWithdrawn, Ticket } from "./lock/ticket.ts";
 import { TICKET_EXTRA_BYTES } from "../ring/tickets.ts";
 import { bytesFromText } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
@@ -22,11 +23,15 @@ import { USUAL_KEY_BYTES_MAX } from "../platform/limits.ts";
 const DEFAULT_TTL_MS = 10_000;
 /** A waiter polls this often if the server has no room for another watch. */
 const POLL_MS = 250;
+/** For this long after a client has had to queue for a lock, it expects a queue there again. */
+const CONTENDED_MS = 1000;
 
 /** Acquires distributed locks for one client, and keeps its callers for the same lock in order. */
 export class Locks {
   /** This client's waiters for each lock name, in the order of their calls. No set is empty. */
   readonly #waiters = new Map<string, Set<Waiter>>();
+  /** The last lock that this client got after waiting for others, and when. */
+  #contended: { readonly name: string; readonly atMs: number } | undefined;
 
   constructor(private readonly context: LockContext) {}
 
@@ -38,8 +43,14 @@ export class Locks {
     const waiter = new Waiter(this.context, claim, waitMs, signal);
     this.#waiters.set(name, local.add(waiter));
     onBackgroundWork?.(waiter.finished);
+    const { clock } = this.context;
+    const isContended = this.#contended?.name === name &&
+      clock.monotonicMs() - this.#contended.atMs < CONTENDED_MS;
     try {
-      return await waiter.run(local);
+      // A short wait might end before the lock was tried.
+      const lock = await waiter.run(local, isContended && waitMs >= timeoutMs);
+      if (waiter.hasWaited) this.#contended = { name, atMs: clock.monotonicMs() };
+      return lock;
     } finally {
       local.delete(waiter);
       if (local.size === 0) this.#waiters.delete(name);
@@ -67,6 +78,8 @@ class Waiter {
    * after giving up.
    */
   readonly finished = this.#finished.promise;
+  /** Whether it has waited for another client's ticket or lock. */
+  hasWaited = false;
   /** Whether the last attempt to take the lock has an unknown outcome, so that this waiter may hold it. */
   #mayHold = false;
   /**
@@ -88,8 +101,11 @@ class Waiter {
     this.#canQueue = bytesFromText(claim.name).length + TICKET_EXTRA_BYTES <= USUAL_KEY_BYTES_MAX;
   }
 
-  /** Waits for the lock, and takes it. `local` has this client's waiters for the same lock, this one included. */
-  async run(local: ReadonlySet<Waiter>): Promise<Lock> {
+  /**
+   * Waits for the lock, and takes it. `local` has this client's waiters for the same lock, this one included. With
+   * `expectsQueue`, it joins the queue without looking whether there is one.
+   */
+  async run(local: ReadonlySet<Waiter>, expectsQueue: boolean): Promise<Lock> {
     const { claim, context, waitMs } = this;
     const giveUp = () => {
       const what = `gave up on the lock ${JSON.stringify(claim.name)} after ${waitMs} ms`;
@@ -99,10 +115,17 @@ class Waiter {
     };
     const cancelTimer = waitMs > 0 && waitMs < Infinity ? context.clock.after(waitMs, giveUp) : undefined;
     if (waitMs <= 0) giveUp();
+    let lock: Lock | undefined;
     try {
+      if (claim.value !== undefined) {
+        const options = { timeoutMs: claim.timeoutMs, signal: this.#call.signal };
+        checkLevel(await context.store.ring(options), "an election");
+      }
       const first = local.values().next().value ?? this;
       if (first !== this) await abortable(first.#placed.promise, this.#waiting.signal);
-      return (first === this ? await this.#takeIfNobodyWaits() : undefined) ?? await this.#waitInLine(local);
+      else if (!expectsQueue) lock = await this.#takeIfNobodyWaits();
+      lock ??= await this.#waitInLine(local);
+      return lock;
     } catch (error) {
       if (this.#mayHold || !(error instanceof KvError)) throw error;
       // Only the ticket was in doubt, and that is removed below.
@@ -113,7 +136,8 @@ class Waiter {
       this.#call.close();
       this.#placed.resolve();
       const undone = this.#mayHold ? giveBack(context, claim, NO_VERSION) : undefined;
-      void Promise.all([undone, this.#ticket.leave()]).then(() => this.#finished.resolve());
+      const left = lock === undefined ? this.#ticket.withdraw() : this.#ticket.leave();
+      void Promise.all([undone, left]).then(() => this.#finished.resolve());
     }
   }
 
@@ -128,17 +152,26 @@ class Waiter {
     const entered = this.#queueing(() => this.#ticket.enter(signal, (error) => this.#call.abort(error)));
     this.#placed.resolve();
     await entered;
-    for (;;) {
+    // A ticket that has expired may come back, and one that was withdrawn says nothing about those ahead of it.
+    let isQueueOrderly = true;
+    for (let isNext = false;;) {
       // Behind a waiter of the same client there is nothing to watch: a client needs one stream per lock.
       const neighbour = this.#nearestAhead(local);
       if (neighbour !== undefined) {
         await abortable(neighbour.finished, signal);
         continue;
       }
-      const ahead = await this.#queueing(() => this.#ticket.predecessor(signal));
-      const lock = ahead === undefined ? await this.#take() : undefined;
+      const lock = isNext ? await this.#take() : undefined;
       if (lock !== undefined) return lock;
-      await this.#untilAbsent(ahead ?? this.claim.name);
+      const ahead = await this.#queueing(() => this.#ticket.predecessor(signal));
+      if (ahead === undefined && !isNext) {
+        isNext = true;
+        continue;
+      }
+      const end = await this.#untilAbsent(ahead ?? this.claim.name);
+      if (ahead !== undefined && end !== "deleted") isQueueOrderly = false;
+      // The owner of a ticket deletes it when it has the lock, so nobody is ahead, and the handover needs no listing.
+      isNext = isQueueOrderly;
     }
   }
 
@@ -181,20 +214,26 @@ class Waiter {
     }
   }
 
-  /** Waits until the key is deleted or absent. It may resolve early, so the caller must check again. */
-  async #untilAbsent(key: Key): Promise<void> {
+  /**
+   * Waits until the key is gone. Resolves with "deleted" if it has seen a plain delete, and with "unknown" after anything
+   * else, such as an expiry. It may then even be early.
+   */
+  async #untilAbsent(key: Key): Promise<"deleted" | "unknown"> {
     const { clock, store } = this.context;
     const { signal } = this.#waiting;
     let isPresent = false;
+    this.hasWaited = true;
     try {
-      for await (const { type } of store.watch(key, { signal, timeoutMs: this.claim.timeoutMs })) {
-        if (type === "put") isPresent = true;
-        if (type === "delete" || (type === "ready" && !isPresent)) break;
+      for await (const change of store.watch(key, { signal, timeoutMs: this.claim.timeoutMs })) {
+        if (change.type === "delete" && !change.expired && !signal.aborted) return "deleted";
+        isPresent = change.type === "ready" ? isPresent : change.type === "put" && !isWithdrawn(change);
+        if (!isPresent) break;
       }
     } catch (error) {
       if (!(error instanceof KvError && error.code === "overloaded")) throw error;
       await pause({ clock, signal }, POLL_MS);
     }
     signal.throwIfAborted();
+    return "unknown";
   }
 }

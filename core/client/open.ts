@@ -4,18 +4,20 @@ import type { Client, ClientOptions } from "./api.ts";
 import { createClient } from "./client.ts";
 import { clusterAddresses } from "../platform/address.ts";
 import { KvError } from "../platform/errors.ts";
-import { loaderToken, NO_PASSWORD, passwordOfEnvironment, tokenOfPassword } from "../platform/password.ts";
+import { actingToken, DEFAULT_USER, loaderToken, NO_PASSWORD } from "../platform/password.ts";
 import type { Clock, Transport } from "../platform/ports.ts";
 import { environment, systemClock, systemRandom } from "../platform/system.ts";
 import type { TransportOptions } from "../rpc/options.ts";
 
 export interface OpenOptions
-  extends Pick<ClientOptions, "timeoutMs" | "pingPeriodMs" | "log">, Pick<TransportOptions, "certificates"> {
+  extends
+    Pick<ClientOptions, "timeoutMs" | "pingPeriodMs" | "log" | "db">,
+    Pick<TransportOptions, "certificates"> {
   readonly clock?: Clock;
   /** A token that authenticates the client in place of a certificate. Default: the environment variable KV_TOKEN. */
   readonly token?: string | undefined;
-  /** The password of a `kv server` without TLS. Default: the environment variable KV_REDIS_PASSWORD. */
-  readonly password?: string | undefined;
+  /** What stands for the password of a `kv server` without TLS: see `tokenOfClient`. */
+  readonly passwordToken?: string | undefined;
   /** Returns the server's own token, which a client within `kv server` presents in place of a password. */
   readonly serverToken?: (() => string | undefined) | undefined;
   /** The loader's ID in the ring, if this client is the one that loads a new cluster. */
@@ -30,7 +32,7 @@ export function openClient(
     log,
     certificates,
     token: given = environment("KV_TOKEN"),
-    password,
+    passwordToken,
     serverToken,
     loader,
     ...others
@@ -44,10 +46,9 @@ export function openClient(
       "a token needs encryption: set KV_TLS to the directory with ca.crt, or unset KV_TOKEN",
     );
   }
-  const passwordToken = tokenOfPassword(password ?? passwordOfEnvironment()) || NO_PASSWORD;
   const shown = (own: () => string | undefined) =>
     loader === undefined ? own : () => loaderToken(loader, own());
-  const plainToken = shown(() => serverToken?.() ?? passwordToken);
+  const plainToken = shown(() => serverToken?.() ?? (passwordToken || NO_PASSWORD));
   const transport = transportWith({
     clock,
     log,
@@ -55,6 +56,7 @@ export function openClient(
     token: certificates === undefined ? plainToken : shown(() => token),
     plainToken,
   });
+  const asDefaultUser = () => actingToken(DEFAULT_USER, plainToken());
   return createClient({
     ...others,
     masters: clusterAddresses(addresses, certificates !== undefined),
@@ -62,6 +64,7 @@ export function openClient(
     random: systemRandom,
     transport,
     log,
+    openAsDefaultUser: certificates ? undefined : () => transportWith({ clock, log, token: asDefaultUser }),
     closed: () => transport.close(),
   });
 }

@@ -94,6 +94,9 @@ const NAMES: readonly string[] = [
   "transaction",
   "expire",
   "put",
+  "opening of the session",
+  "renewal of the session",
+  "close of the session",
 ];
 
 /** The most bytes that an operation adds to a message beside its key and value. */
@@ -135,6 +138,10 @@ export class Operation {
   sequence: number;
   /** Whether this is a put that takes or renews a lock, or queues for one. */
   isLock = false;
+  /** The ID of the session's row that the operation is about, or to which a put attaches its key. */
+  session: Uint8Array | undefined = undefined;
+  /** The key's database. */
+  db = 0;
 
   constructor(
     readonly kind: OperationKind,
@@ -189,10 +196,24 @@ export class Operation {
     this.attemptId = attemptId;
     this.sentMs = nowMs;
     if (this.ids !== undefined) this.unsettled++;
-    const { kind, key, value, condition, sequence, ttlMs } = this;
+    const { kind, key, value, condition, sequence, ttlMs, session } = this;
     const timeLeftMs = Math.ceil(this.deadlineMs - nowMs);
     const isLock = condition === undefined || ttlMs === 0 ? undefined : this.isLock;
-    return { id: attemptId, kind, key, value, condition, sequence, retry, timeLeftMs, ttlMs, isLock };
+    const db = this.db === 0 ? undefined : this.db;
+    return {
+      id: attemptId,
+      kind,
+      key,
+      value,
+      condition,
+      sequence,
+      retry,
+      timeLeftMs,
+      ttlMs,
+      isLock,
+      db,
+      session,
+    };
   }
 
   /** Records an error reply to one attempt, and returns the next step. */

@@ -1,6 +1,7 @@
 /** Asks the owners of slots, and follows the ring while they change. */
 
 import { abortable, abortedError, deferred, onAbort } from "./abort.ts";
+import { databaseObstacle } from "./level.ts";
 import { isPermanent } from "./operation.ts";
 import type { RingSource } from "./ring_source.ts";
 import { known } from "../platform/assert.ts";
@@ -13,6 +14,8 @@ import type { ErrorDetail } from "../../proto/gen/kv/v1/kv.ts";
 
 export interface CallContext extends Pick<World, "clock" | "random" | "transport"> {
   readonly source: RingSource;
+  /** The client's database. Default: 0. */
+  readonly db?: number;
   /** The timeout of the call. For a list, it applies to each page. */
   readonly timeoutMs: number;
   /** Aborts with a `KvError` when the client is closed, or when the call is aborted. */
@@ -31,8 +34,11 @@ export function deadlineOf({ clock, timeoutMs }: CallContext): number {
  * Resolves with the newest ring that the client knows. If it has none yet, it waits for the first, until the call times
  * out or is aborted.
  */
-export function waitForRing({ source, timeoutMs, signal }: CallContext): Promise<Ring> {
-  return abortable(source.wait(timeoutMs), signal);
+export async function waitForRing({ source, timeoutMs, signal, db = 0 }: CallContext): Promise<Ring> {
+  const ring = await abortable(source.wait(timeoutMs), signal);
+  const obstacle = databaseObstacle(ring, db);
+  if (obstacle !== undefined) throw obstacle;
+  return ring;
 }
 
 /** An owner's reply. It covers all slots that were asked for, except those in `refused`. */

@@ -13,12 +13,7 @@ export { KvError } from "./package/errors.ts";
 /** Creates a client, which connects at its first call. `package.d.ts` documents the arguments. */
 export function connect(addresses?: string | readonly string[], options?: ConnectOptions): Kv {
   const checked = checkedOptions("connect", options, stderrLog("warn", "kv"));
-  const { prefix = "", db = 0, user, password, token, ...others } = checked;
-  if (db !== 0) {
-    throw invalid(
-      `this client works only on database 0, not ${db}: use the option prefix to keep data apart, or a Redis client`,
-    );
-  }
+  const { prefix = "", user, password, token, ...others } = checked;
   const named = addressList(addresses);
   const ports = { clock: systemClock, log: stderrLog(others.logLevel ?? "warn", "kv") };
   const open = () => connectClient(named, { ...others, login: { user, password, token } });

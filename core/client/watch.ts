@@ -10,7 +10,7 @@
 
 import { onAbort } from "./abort.ts";
 import type { Change, WatchMark } from "./api.ts";
-import { checkLevel } from "./level.ts";
+import { checkLevel, databaseObstacle } from "./level.ts";
 import type { CallContext } from "./owners.ts";
 import { isPermanent } from "./operation.ts";
 import { cursorFromText, cursorToText, type Position } from "./watch_cursor.ts";
@@ -60,8 +60,9 @@ export interface WatchTarget {
   /** The slots that can have keys of the range. */
   readonly slotsOf: (ring: Ring) => Iterable<number>;
   readonly hides: (key: Uint8Array) => boolean;
-  /** The Redis database. With it, collections are reported too. */
-  readonly db?: number;
+  readonly db: number;
+  /** Whether collections are reported too. */
+  readonly types?: true;
   /** Makes the watch resumable. It begins after this cursor, or with the current entries if that is "". */
   readonly cursor?: string;
 }
@@ -74,8 +75,8 @@ interface WatchedSlot {
   readonly versions: Map<string, number>;
   /** An upper bound, in byte order, on the keys in `versions`. */
   highest: string;
-  /** In a resumable watch, whether the slot's last reply had all committed changes. */
-  isUpToDate: boolean;
+  /** In a resumable watch, whether the slot has delivered all that was committed when the watch began. */
+  hasCaughtUp: boolean;
 }
 
 /** The stream on which one node sends a watch the changes of the slots that it owns. */
@@ -195,6 +196,8 @@ export class Watch implements AsyncIterableIterator<Change | WatchMark, undefine
     this.#cleanups.push(onAbort(signal, closed), onAbort(this.signal, () => void this.return()));
     source.wait(timeoutMs).then((ring) => {
       if (this.#state === "ended") return;
+      const obstacle = databaseObstacle(ring, this.context.db ?? 0);
+      if (obstacle !== undefined) return this.#fail(obstacle);
       this.#slots = new Map(Array.from(this.target.slotsOf(ring), (slot) => [slot, unlisted(slot, 0)]));
       if (this.target.cursor !== undefined) this.#resume(ring, this.target.cursor);
       this.#cleanups.push(clock.every(CHECK_PERIOD_MS, () => this.#check()));
@@ -206,6 +209,8 @@ export class Watch implements AsyncIterableIterator<Change | WatchMark, undefine
   #resume(ring: Ring, text: string): void {
     checkLevel(ring, "a resumable watch");
     this.#clusterId = ring.clusterId;
+    // A cursor may become due when no further reply comes.
+    this.#cleanups.push(this.context.clock.every(CHECK_PERIOD_MS, () => this.#deliver()));
     if (text === "") return this.#reset("no-cursor");
     const { clusterId, positions } = cursorFromText(text, this.target);
     const hasSameSlots = positions.map(([slot]) => slot).join() === [...this.#slots.keys()].join();
@@ -285,8 +290,8 @@ export class Watch implements AsyncIterableIterator<Change | WatchMark, undefine
   }
 
   #send({ stream, acknowledged }: NodeWatch, places: WatchPlace[]): void {
-    const { range, db, cursor } = this.target;
-    const typed = db === undefined ? {} : { db, types: true };
+    const { range, db, types, cursor } = this.target;
+    const typed = { ...db !== 0 && { db }, ...types && { types } };
     const resumable = cursor === undefined ? {} : { resumable: true };
     stream.send({ ...range, ...typed, ...resumable, anyOrder: false, places, taken: acknowledged });
   }
@@ -394,14 +399,17 @@ export class Watch implements AsyncIterableIterator<Change | WatchMark, undefine
     this.#deliver();
   }
 
-  #take(watched: WatchedSlot, place: WatchPlace, { refused, changes, stretch, isUpToDate }: SlotNews): void {
+  #take(watched: WatchedSlot, place: WatchPlace, news: SlotNews): void {
+    const { refused, changes, stretch, resumption, isUpToDate } = news;
     if (refused !== undefined) {
       watched.feed = undefined;
       void this.context.source.ask();
       return this.#interrupted(errorFromDetail(refused));
     }
+    // In another history of the slot, a version that was reported may stand for another value.
+    if (resumption?.isContained === false) return this.#reset("other-history");
     if (this.#isResumed && stretch !== undefined) return this.#reset("too-old");
-    watched.isUpToDate = isUpToDate === true;
+    watched.hasCaughtUp ||= isUpToDate === true;
     const before = watched.place;
     watched.place = { ...place, below: copyOf(place.below) };
     // The owner starts over if its log does not reach back to the watch's position.
@@ -474,7 +482,7 @@ export class Watch implements AsyncIterableIterator<Change | WatchMark, undefine
   /** Reports `ready` if all current entries have been reported, and returns whether it did. */
   #reportReady(): boolean {
     if (!this.#isListed) return false;
-    if (this.#isResumed && ![...this.#slots.values()].every(({ isUpToDate }) => isUpToDate)) return false;
+    if (this.#isResumed && ![...this.#slots.values()].every(({ hasCaughtUp }) => hasCaughtUp)) return false;
     this.#changes.push({ type: "ready" });
     return true;
   }
@@ -491,5 +499,5 @@ export class Watch implements AsyncIterableIterator<Change | WatchMark, undefine
 /** Returns the state of a slot whose listing has yet to begin. */
 function unlisted(slot: number, asking: number): WatchedSlot {
   const place = { slot, lsn: 0, below: EMPTY, asking };
-  return { place, feed: undefined, versions: new Map(), highest: "", isUpToDate: false };
+  return { place, feed: undefined, versions: new Map(), highest: "", hasCaughtUp: false };
 }

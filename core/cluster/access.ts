@@ -41,6 +41,7 @@ const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   "/kv.v1.Databases/KillScripts": ["script|kill", "function|kill"],
   "/kv.v1.Databases/PauseExpiry": ["client|pause"],
   "/kv.v1.Databases/ResumeExpiry": ["client|unpause"],
+  "/kv.v1.Databases/LogChange": ["flushdb", "flushall", "swapdb", "function|flush", "script|flush"],
   "/kv.v1.Admin/MarkFlush": ["flushdb", "flushall"],
   "/kv.v1.Admin/SetMaxmemory": ["config|set"],
   "/kv.v1.Admin/SetKeyspaceEvents": ["config|set"],

@@ -6,7 +6,7 @@ import { binaryFromText, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Log, Method, Services, UnaryHandler } from "../platform/ports.ts";
 import { membersOf, type NodeRef, type Ring } from "../ring/ring.ts";
-import { admin } from "../rpc/messages.ts";
+import { admin, databases } from "../rpc/messages.ts";
 import type { ChangeUserRequest } from "../../proto/gen/kv/v1/admin.ts";
 import { KeyAccess } from "../../proto/gen/kv/v1/ring.ts";
 
@@ -31,6 +31,12 @@ const DESCRIPTIONS: ReadonlyMap<string, Describe<never>> = new Map([
   row(admin.settings, () => undefined),
   row(admin.confirmRing, () => undefined),
   row(admin.markFlush, () => undefined),
+  row(
+    databases.logChange,
+    (
+      { change, isUncertain },
+    ) => ["call", binaryFromText(change), ...isUncertain ? ["(outcome unknown)"] : []],
+  ),
   row(admin.changeUser, userChangeOf),
   row(
     admin.recover,

@@ -8,14 +8,8 @@ import { Acl } from "../acl/rules.ts";
 import { binaryFromText } from "../platform/bytes.ts";
 import { hashOfToken } from "../tls/certificates.ts";
 import { Listeners } from "../platform/listeners.ts";
-import {
-  actingToken,
-  hashOfPassword,
-  parseActingToken,
-  TOKEN_SEPARATOR,
-  TOKEN_WORDS_MAX,
-  tokenOfPassword,
-} from "../platform/password.ts";
+import { actingToken, parseActingToken, TOKEN_SEPARATOR, TOKEN_WORDS_MAX } from "../platform/password.ts";
+import { hashOfPassword, tokenOfPassword } from "../platform/password_hash.ts";
 import type { TokenJudge } from "../platform/ports.ts";
 import { allServersLogIn } from "../ring/features.ts";
 import { revocationOf } from "../ring/login_history.ts";
@@ -128,6 +122,11 @@ export class Credentials implements TokenJudge {
   get operatorPassword(): string | undefined {
     const [secret] = this.secrets.all;
     return secret === NO_SECRET || secret === this.#passwordToken ? undefined : secret;
+  }
+
+  /** A secret that only the password gives. It is undefined without one. */
+  get foundingSecret(): string | undefined {
+    return this.#passwordToken && hashOfPassword(`founding ${this.#passwordToken}`);
   }
 
   /** The valid secrets that the servers share, the present one first. */

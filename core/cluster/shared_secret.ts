@@ -43,8 +43,8 @@ export interface SharedSecretOptions {
   readonly login: SecretLogin;
   readonly root: string;
   readonly credentials: Credentials;
-  /** Whether this process may close the tree. Only a node may, so that a data directory has the way back in. */
-  readonly mayClose: boolean;
+  /** Whether the process has a data directory, which keeps the way back in. A master's disk may not last. */
+  readonly isNode: boolean;
   /** Whether the process has only TLS, so that its certificate guards the tree. */
   readonly hasOnlyTls: boolean;
   /** Writes the secrets to disk, unless they are there. It is called only once the process has a ring. */
@@ -53,6 +53,11 @@ export interface SharedSecretOptions {
 
 export class SharedSecret {
   readonly #calls: SecretCalls;
+  /**
+   * The secret that a master derives from its password. It is valid until the first node has joined, so that masters
+   * which have all lost their disks are not locked out.
+   */
+  readonly #founding: string | undefined;
   #session: Session | undefined;
   /** The content of the znode as last read, and when this process first saw it. */
   #seen: { readonly text: string; readonly atMs: number } | undefined;
@@ -67,7 +72,9 @@ export class SharedSecret {
   #state: "new" | "waiting" | "stepping" | "wanted" | "stopped" = "new";
 
   constructor(private readonly options: SharedSecretOptions) {
-    const { world, root } = options;
+    const { world, root, isNode, hasOnlyTls, credentials: { foundingSecret, sharedSecrets } } = options;
+    this.#founding = isNode || hasOnlyTls ? undefined : foundingSecret;
+    if (sharedSecrets.length === 0) this.#acceptFounding();
     this.#calls = new SecretCalls(world, root);
     this.#troubles = {
       step: new Trouble(world, "secret"),
@@ -192,13 +199,18 @@ export class SharedSecret {
     // Without a ring the process may be at another cluster's tree. And machines that found one know only the password.
     const { ring } = rings;
     if (ring === undefined || this.#state === "stopped") return true;
+    if (stored?.isClosed !== true && membersOf(ring).length === 0) this.#acceptFounding();
     if (stored === undefined) return await this.#create(session).then(() => false);
-    if (stored.secrets.length === 1) this.#troubles.former.resolve();
+    const lasting = stored.secrets.filter((secret, i) =>
+      i === 0 || (secret === this.#founding && membersOf(ring).length === 0)
+    );
+    const hasFormer = lasting.length < stored.secrets.length;
+    if (!hasFormer) this.#troubles.former.resolve();
     const isSaved = this.#save();
     const isSpread = clock.monotonicMs() - (this.#seen?.atMs ?? Infinity) >= OVERLAP_MS;
     if (stored.isClosed || ring.tls !== undefined) await this.#protect(session);
     if (stored.isClosed) {
-      if (stored.secrets.length > 1 && isSpread) await this.#retire(session, stored, ring);
+      if (hasFormer && isSpread) await this.#retire(session, { ...stored, secrets: lasting }, ring);
       return isSaved && stored.secrets.length === 1;
     }
     if (this.#mustClose && isSaved && (isSpread || this.#othersCanAsk)) await this.#close(session, stored);
@@ -229,9 +241,16 @@ export class SharedSecret {
     return stored;
   }
 
+  #acceptFounding(): void {
+    const { secrets } = this.options.credentials;
+    if (this.#founding === undefined || secrets.includes(this.#founding)) return;
+    secrets.replace([...secrets.all, this.#founding]);
+  }
+
   get #mustClose(): boolean {
-    const { credentials: { isGuarded, rings: { ring } }, mayClose, hasOnlyTls } = this.options;
-    return mayClose && !hasOnlyTls && isGuarded && ring !== undefined && allServersLogIn(ring);
+    const { credentials: { isGuarded, rings: { ring } }, isNode, hasOnlyTls } = this.options;
+    const hasWayBack = isNode || this.#founding !== undefined;
+    return hasWayBack && !hasOnlyTls && isGuarded && ring !== undefined && allServersLogIn(ring);
   }
 
   /** Whether the other servers have a password too, presumably, with which they get a secret that they have missed. */
@@ -276,7 +295,7 @@ export class SharedSecret {
     this.#protectedFor = logins;
   }
 
-  /** Ends the former secrets if every server has the present one. A node that is down may have no other way back. */
+  /** Ends all but these secrets if every server has the present one. A node that is down may have no other way back. */
   async #retire(session: Session, { secrets, version }: StoredSecrets, ring: Ring): Promise<void> {
     const { root } = this.options;
     const masters = await session.children(pathsBelow(root).masters);
@@ -289,7 +308,7 @@ export class SharedSecret {
     await protectTree(session, root);
     await session.set(
       secretPath(root),
-      formatSecrets({ isClosed: true, secrets: secrets.slice(0, 1) }),
+      formatSecrets({ isClosed: true, secrets }),
       version,
     );
   }

@@ -16,6 +16,7 @@ import type { HttpReply, HttpRequest } from "./http.ts";
 import { statusDocuments } from "../health/status_documents.ts";
 import type { ClusterStatus } from "../client/api.ts";
 import { openClient } from "../client/open.ts";
+import { tokenOfClient } from "../platform/password_hash.ts";
 import type { Credentials } from "../cluster/credentials.ts";
 import { CheckedAccounts } from "../frontend/acl/checked_accounts.ts";
 import { loginWithToken } from "../frontend/acl/token_login.ts";
@@ -240,7 +241,8 @@ export class ConsoleRoutes {
   #connect(): Connection {
     const { certificates, credentials, password, world } = this.options;
     let transport: Transport | undefined;
-    const options = { log: world.log, certificates, password, serverToken: credentials?.token };
+    const passwordToken = tokenOfClient(password);
+    const options = { log: world.log, certificates, passwordToken, serverToken: credentials?.token };
     const client = openClient(
       this.#cluster().join(),
       options,

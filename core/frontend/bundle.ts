@@ -21,10 +21,10 @@ import type { Completion } from "../../proto/gen/kv/v1/redis.ts";
  * are low enough that one seldom needs more than a turn, always fits into a record, and may run at once at an owner in
  * this process.
  */
-const MEMBER_BYTES_MAX = 1024;
-const MEMBER_WORDS_MAX = 32;
+export const MEMBER_BYTES_MAX = 1024;
+export const MEMBER_WORDS_MAX = 32;
 const WORDS_MAX = 256;
-const EXPECTED_REPLY_BYTES_MAX = 128 << 10;
+export const EXPECTED_REPLY_BYTES_MAX = 128 << 10;
 
 const FAST_READ = FLAG_BITS.readonly | FLAG_BITS.fast;
 const FAST_WRITE = FLAG_BITS.write | FLAG_BITS.fast;

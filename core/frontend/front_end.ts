@@ -24,6 +24,7 @@ import type { Conf } from "./config/parameters.ts";
 import { Sentinel, type SentinelOptions } from "./topology/sentinel.ts";
 import type { ClientSession, CommandRow, EventSetting, ProcessFacts, Server } from "./session.ts";
 import { Refusals } from "./diagnosis/refusals.ts";
+import type { JointRules } from "./port_rules.ts";
 import { renamesOf } from "./renames.ts";
 import { announcePromotions } from "./topology/roles.ts";
 import { ShardMap } from "./topology/shards.ts";
@@ -97,7 +98,7 @@ export interface ShardPorts {
 /** A server of the Redis protocol. To its clients it is a standalone Redis, and to the cluster it is a client. */
 export class FrontEnd implements Server {
   readonly commands: ReadonlyMap<string, CommandRow>;
-  readonly renames: Server["renames"];
+  renames: Server["renames"];
   readonly sessions = new Map<number, ClientSession>();
   readonly totals = { requestBytes: 0, unreadBytes: 0 };
   readonly parameters: ParameterStore;
@@ -302,6 +303,14 @@ export class FrontEnd implements Server {
     for (const { link } of this.sessions.values()) link.resume();
   }
 
+  /** Adopts the rules of other front ends in place of its own. Their pause lasts until the next call says otherwise. */
+  obey({ renames, paused, parameters }: JointRules): void {
+    this.renames = renames;
+    this.paused = paused;
+    this.parameters.set(parameters);
+    for (const { link } of this.sessions.values()) link.resume();
+  }
+
   metrics(): Metric[] {
     const sessions = [...this.sessions.values()];
     const counted = this.stats.metrics({
@@ -402,7 +411,8 @@ export class FrontEnd implements Server {
     const adopted = this.#adopting?.then(() => session.switchTo(this.accounts.anonymous));
     const field = this.parameters.get("tls-auth-clients-user");
     const names = field === "off" ? [] : stream.certifiedNames?.()?.[field] ?? [];
-    if (names.length > 0) {
+    if (names.length > 0 && this.loading !== undefined) session.switchTo(this.loading.certified(names));
+    else if (names.length > 0) {
       connection.hold((adopted ?? this.#opened.promise).then(() => loginByCertificate(session, names)));
     } else if (adopted !== undefined) connection.hold(adopted);
     return connection;

@@ -9,12 +9,12 @@ import type { ByteStream } from "../platform/sockets.ts";
  * The size of one write to the socket. Small replies are joined up to it, and large ones are split, so that `drained`
  * shows a client's progress.
  */
-const WRITE_BYTES = 64 * 1024;
+export const WRITE_BYTES = 64 * 1024;
 /**
  * Replies that wait for a slow client are joined whenever this many have been added. Apart, a short one takes many times
  * its size, which is all that the limits count.
  */
-const LOOSE_REPLIES_MAX = 256;
+export const LOOSE_REPLIES_MAX = 256;
 
 /** A reply that has not been sent yet. It keeps its command's place in the connection's output. */
 export class PendingReply {

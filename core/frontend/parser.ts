@@ -18,9 +18,9 @@ const WORDS_MAX = 2 ** 31 - 1;
  * The size from which a partly received word is moved out of the input buffer, so that the buffer need not grow to the
  * word's size.
  */
-const PIECE_BYTES = 1 << 20;
+export const PIECE_BYTES = 1 << 20;
 /** The array for a request of up to this many words is allocated at its final size. */
-const PRESIZED_WORDS_MAX = 64;
+export const PRESIZED_WORDS_MAX = 64;
 /** The most digits that the fast path for lengths reads. Such a number is a small integer to V8. */
 const SHORT_DIGITS_MAX = 9;
 

@@ -40,7 +40,8 @@ export function replicaRefusal(
   args: Args,
 ): string | Promise<void> | undefined {
   const transaction = session.transaction!;
-  if (session.lane.isFollowing !== true || !isWrite({ row, args })) return undefined;
+  // During the load the session has no lane, and only commands that write nothing get here.
+  if (!isWrite({ row, args }) || session.lane.isFollowing !== true) return undefined;
   return transaction.hasProbed ? transaction.readOnly : probe(session, transaction, { row, args });
 }
 

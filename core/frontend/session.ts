@@ -229,7 +229,9 @@ export interface ProcessFacts {
 export type Behind = "begun" | "completed";
 
 /** The connection of a session. */
-export interface ClientConnection extends LaneListener {
+export interface ClientConnection {
+  /** The listener of the connection's lane, which also takes the messages that the front end publishes itself. */
+  readonly events: LaneListener;
   readonly local: Address;
   readonly remote: Address;
   readonly isEncrypted: boolean;
@@ -434,7 +436,7 @@ export class ClientSession implements CommandContext {
    */
   get lane(): Lane {
     if (this.#isClosed) throw new CommandError("ERR the connection has closed");
-    return this.#lane ??= this.account.backend.open(this.link);
+    return this.#lane ??= this.account.backend.open(this.link.events);
   }
 
   /** The session's lane, or undefined if it has not needed one. */

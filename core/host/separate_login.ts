@@ -10,7 +10,8 @@ import type { Coordinator } from "../coordination/coordinator.ts";
 import type { Config } from "../platform/config.ts";
 import { systemDisk } from "../platform/disk.ts";
 import { KvError, quietly } from "../platform/errors.ts";
-import { hashOfPassword, passwordOfEnvironment } from "../platform/password.ts";
+import { passwordOfEnvironment } from "../platform/password.ts";
+import { hashOfPassword } from "../platform/password_hash.ts";
 import type { Address } from "../platform/ports.ts";
 import { environment } from "../platform/system.ts";
 
@@ -47,7 +48,7 @@ export async function separateZookeeper(
 ): Promise<{ readonly coordinator: Coordinator; readonly sharedSecret?: SharedSecret }> {
   if (credentials === undefined) return { coordinator: await zookeeper(config, world) };
   const save = () => saveSecrets(credentials, place);
-  return await sharedZookeeper(config, world, { credentials, mayClose: place.isNode, save });
+  return await sharedZookeeper(config, world, { credentials, isNode: place.isNode, save });
 }
 
 function saveSecrets(

@@ -77,7 +77,7 @@ export async function zookeeper(
 export async function sharedZookeeper(
   config: Config,
   world: ServerWorld,
-  options: Pick<SharedSecretOptions, "credentials" | "mayClose" | "save">,
+  options: Pick<SharedSecretOptions, "credentials" | "isNode" | "save">,
 ): Promise<{ readonly coordinator: Coordinator; readonly sharedSecret: SharedSecret }> {
   const { SecretLogin } = await import("../cluster/secret_node.ts");
   const { SharedSecret } = await import("../cluster/shared_secret.ts");

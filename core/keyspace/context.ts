@@ -6,10 +6,10 @@
  */
 
 import type { Value } from "./drafts.ts";
-import { type ErrorReason } from "../platform/errors.ts";
+import { type ErrorReason, OUT_OF_MEMORY } from "../platform/errors.ts";
 import type { Lookups } from "./lookups.ts";
 import type { StampKeys } from "./stamps.ts";
-import type { Garbage, KeyUse, Row, RowHead } from "./rows.ts";
+import type { Garbage, KeyUse, Row, RowHead, RowType } from "./rows.ts";
 import { isSteps, type Steps } from "./steps.ts";
 import type { Following } from "../../proto/gen/kv/v1/ring.ts";
 
@@ -63,6 +63,11 @@ export interface Rows {
     upcoming?: () => Iterable<string>,
     isSkimmed?: boolean,
   ): Value | undefined;
+  /**
+   * Returns a function that tells the size of a page's row without reading the row, or undefined if the key's pages are
+   * not on this node. The key's row must have been read first.
+   */
+  pageSizes?(space: number, key: string): ((page: string) => number) | undefined;
   /**
    * Writes a page of the collection at this key, or deletes it if `value` is undefined.
    * @param hasNewId true if this run has drawn the ID in the page's name, so that no stored row leads to the page
@@ -129,14 +134,26 @@ export interface Databases {
   clear(db: number, remove: (key: string) => void, slot?: number): void;
   keys(db: number, prefix: string): readonly string[];
   /**
+   * Returns the marks that sessions have left on any of these keys, which {@link keys} must have listed. A key belongs to
+   * a session while it has the version of its mark.
+   */
+  sessionMarks(db: number, keys: readonly string[]): SessionMark[];
+  /**
    * Lists some of a database's keys in one slot, as a step of SCAN. It examines about `count` keys, starting at the
    * position `from`.
    */
   scan(db: number, prefix: string, slot: number, from: number, count: number): ScannedKeys;
 }
 
+export interface SessionMark {
+  readonly key: string;
+  readonly version: number;
+}
+
 export interface ScannedKeys {
   readonly keys: readonly string[];
+  /** The type of each key, if all are known to exist. They then need no {@link Rows.head}. */
+  readonly types?: readonly RowType[];
   /** The scan position at which to continue, or 0 at the end of the slot. */
   readonly next: number;
   readonly visited: number;
@@ -182,6 +199,8 @@ export interface Context {
     readonly isShortOfSpace?: boolean;
     /** The limit on the size of a reply. The default is {@link REPLY_BYTES_MAX}. */
     readonly replyBytesMax?: number;
+    /** The memory that one command may hold, wherever it runs. By default there is no limit. */
+    readonly commandBytesMax?: number;
     /** The limit on the Lua heap, by default {@link SCRIPT_BYTES_MAX}. The first script of a process fixes it. */
     readonly scriptBytesMax?: number;
   };
@@ -272,6 +291,13 @@ export function checkReplyBytes({ limits }: Pick<Context, "limits">, bytes: numb
   const { replyBytesMax = REPLY_BYTES_MAX } = limits;
   if (bytes <= replyBytesMax) return;
   throw new Refusal("too-large", `the reply exceeds the limit of ${replyBytesMax} bytes`);
+}
+
+/** Returns the error for a command that needs more memory than one may take. */
+export function outOfMemory(commandBytesMax: number): Refusal {
+  const limit = `${Math.floor(commandBytesMax / 2 ** 20)} MiB`;
+  const problem = `the command needs more than the ${limit} that one may take; split it into smaller ones`;
+  return new Refusal("too-large", `${OUT_OF_MEMORY}: ${problem}`, "out-of-memory");
 }
 
 /** An error that rolls the whole command back, with all of its MULTI or script, because of a limit or a right. */

@@ -1,12 +1,36 @@
 /** When the steps of a long loop yield. */
 
 import type { Context } from "./context.ts";
+import { collected, type Steps } from "./steps.ts";
 
 /**
  * The approximate fuel that a loop spends between two yields. A yield passes through every generator of a
  * recursion, so one for each value would be too slow.
  */
 const STEP_FUEL = 500;
+
+/**
+ * The most fuel that {@link mapPaced} spends without a pause. It is less than a short unit may spend, and more than a
+ * piece of a command on many keys takes.
+ */
+export const AT_ONCE_FUEL_MAX = 16_000;
+
+/**
+ * Maps the items of a command, such as its keys. Many are announced, and take a step each: a step that grew with the
+ * input would send the command to a worker. A few need no generator.
+ *
+ * @param fuel an estimate for all items together
+ */
+export function mapPaced<T, R>(
+  context: Pick<Context, "expect">,
+  items: readonly T[],
+  fuel: number,
+  map: (item: T, index: number) => R,
+): R[] | Steps<R[]> {
+  if (fuel <= AT_ONCE_FUEL_MAX) return items.map(map);
+  context.expect?.(fuel);
+  return collected(items.values().map(map));
+}
 
 /** Tells a loop when to yield. */
 export class Pace {

@@ -24,12 +24,15 @@ export const Space = {
   /** The slot's latest terms, which tell its log from those of other histories. */
   Terms: spaceWithCode(24),
   /**
-   * A row here marks the key with the same name in database 0 as a lock. It counts only while both rows have the same
-   * version.
+   * A row here marks a key as a lock: see `lock_marks.ts`. It counts only while both rows have the same version.
    */
   Locks: spaceWithCode(25),
   /** One row for each database with flushed keys that are not deleted yet. It hides those keys: see `floors.ts`. */
   Floors: spaceWithCode(26),
+  /** The clients' sessions, and their members: see `session_rows.ts`. */
+  Sessions: spaceWithCode(27),
+  /** A row here marks a key as one of a session. It counts only while both rows have the same version. */
+  Attached: spaceWithCode(28),
 } as const;
 
 /** The types of rows. Their numbers are stored on disk. Rows outside the databases have the type `String`. */

@@ -26,6 +26,11 @@ export function flatBytesMax(pieceBytes: number): number {
   return 8 * pieceBytes;
 }
 
+/** The longest leaf in which several elements of a list, set or sorted set lie together: 8 KiB. */
+export function wideLeafBytesMax(pieceBytes: number): number {
+  return Math.floor(pieceBytes / 32);
+}
+
 /** The longest page that is stored in one row, with room for an element of 1 MiB. A longer one is stored in pieces. */
 export function wholePageBytesMax(pieceBytes: number): number {
   return 4 * pieceBytes + (pieceBytes >> 6);

@@ -52,15 +52,31 @@ export function isOutdone(
   return peersBySlot(ref, evidence).some((peers) => peers.filter(isBetter).length >= needed);
 }
 
-/** Yields, for each slot that the member owns or follows, the latest reports of the slot's other replicas. */
-export function* peersBySlot(ref: NodeRef, { ring, known }: Evidence): Generator<(Inspection | undefined)[]> {
-  const placement = placementOf(ring);
-  for (const [slot, { owner }] of ring.slots.entries()) {
-    if (owner === undefined) continue;
-    const replicas = [owner, ...followersOf(ring, slot, placement)];
+/**
+ * Returns, for each slot that the member owns or follows, the latest reports of the slot's other replicas. Slots with the
+ * same replicas count once.
+ */
+export function peersBySlot(ref: NodeRef, { ring, known }: Evidence): (Inspection | undefined)[][] {
+  return replicaSetsOf(ring).flatMap((replicas) => {
     const others = replicas.filter((each) => !sameRef(each, ref));
-    if (others.length < replicas.length) yield others.map((other) => answerOf(known, other));
-  }
+    return others.length < replicas.length ? [others.map((other) => answerOf(known, other))] : [];
+  });
+}
+
+/** The checks run several times a second, and many slots have the same replicas. */
+const replicaSets = new WeakMap<Ring, NodeRef[][]>();
+
+/** The different sets of replicas that the ring's slots have. */
+function replicaSetsOf(ring: Ring): NodeRef[][] {
+  const cached = replicaSets.get(ring);
+  if (cached !== undefined) return cached;
+  const placement = placementOf(ring);
+  const all = ring.slots.flatMap(({ owner }, slot) =>
+    owner === undefined ? [] : [[owner, ...followersOf(ring, slot, placement)]]
+  );
+  const sets = [...new Map(all.map((replicas) => [replicas.map(keyOf).join(), replicas])).values()];
+  replicaSets.set(ring, sets);
+  return sets;
 }
 
 /** The latest result of one fitness check on one member, and since when that result has not changed. */

@@ -34,6 +34,7 @@ import { force, ringToAccept } from "./operator.ts";
 import { toAskForPeak, withPeak } from "./peak.ts";
 import { promote, toAskForPromotion } from "./promote.ts";
 import { toAskForProposals } from "./proposals.ts";
+import { RefusedNodes } from "./refused_nodes.ts";
 import { changedBy, type RingRequest } from "./requests.ts";
 import { RingWriter } from "./ring_writer.ts";
 import { stepAside, toAskForSteppingAside } from "./step_aside.ts";
@@ -102,6 +103,7 @@ export class Leader {
   readonly #writer: RingWriter;
   readonly #watch: NodeWatch;
   readonly #fitness: FitnessWatch;
+  readonly #refusedNodes: RefusedNodes;
   /** The requests since the last decision. They are batched into one write of the ring. */
   #waiting: Waiting[] = [];
   /** The ring as last read or written; undefined after a failed write. */
@@ -119,6 +121,7 @@ export class Leader {
     const { world, session, paths, lockNode, address, watch } = options;
     this.#writer = new RingWriter(session, paths.ring, lockNode, address, world.random, world.clock);
     this.#watch = watch;
+    this.#refusedNodes = new RefusedNodes(world);
     const ringToJudge = () => this.inCharge ? this.#stored?.ring : undefined;
     this.#fitness = new FitnessWatch(world.clock, options.config, watch, ringToJudge);
   }
@@ -176,6 +179,7 @@ export class Leader {
   stop(): void {
     this.#inCharge = false;
     this.#watch.stop();
+    this.#refusedNodes.stop();
     this.#rejectWaiting(notInCharge());
   }
 
@@ -459,12 +463,13 @@ export class Leader {
       const before = this.#current.ring;
       await this.#write(decision.change);
       const { ring } = this.#current;
+      this.#refusedNodes.review(ring, this.#registered.all);
       const change = changeText(before, ring);
       log("info", decision.what, { ring: ring.version, ...change !== "" && { change } });
       return;
     }
     const { candidate, reason } = decision;
-    log("warn", "a node is refused", { address: candidate.address, reason });
+    this.#refusedNodes.refused(candidate.address, reason);
     await this.#changeRegistration(candidate, { refused: reason });
   }
 

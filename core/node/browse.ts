@@ -1,6 +1,6 @@
 /** What a `Browse` call sees: the keys below a prefix that the caller may read, folded into directories. */
 
-import { UserRights } from "../acl/rights.ts";
+import { databaseRefusal, UserRights } from "../acl/rights.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
@@ -27,13 +27,15 @@ export class Browsing {
   readonly #readable: readonly Span[];
   readonly #separators: string;
 
-  /** Validates the request. Throws KvError `invalid`, or `forbidden` if the caller may read no key with the prefix. */
+  /** Validates the request. Throws KvError `invalid`, or `forbidden` if the caller may read no key with the prefix there. */
   constructor(private readonly engine: Engine, private readonly request: BrowseRequest, caller: Caller) {
     const { db, prefix, from, separators } = request;
     checkDatabase(db);
     if (prefix.length > KEY_BYTES_MAX || from.length > KEY_BYTES_MAX + 1 || separators.length > 256) {
       throw new KvError("invalid", `a prefix or position has at most ${KEY_BYTES_MAX} bytes, as a key does`);
     }
+    const refusal = databaseRefusal(caller, db);
+    if (refusal !== undefined) throw refusal;
     const whole = spanOf(readBinary(prefix));
     const allowed = within(caller instanceof UserRights ? caller.readable() : [whole], whole);
     if (allowed.length === 0) {

@@ -1,61 +1,36 @@
-/** The life cycle of a data node or standby, and the services that it binds. */
+/** The life cycle of a data node or standby. */
 
 import { RingAccess } from "../cluster/access.ts";
 import { audited } from "../cluster/audit.ts";
 import { bindHistory } from "../cluster/history.ts";
-import { bindKeyCalls } from "../cluster/key_calls.ts";
 import type { NodeRole } from "../cluster/registry.ts";
 import { bindRouting, RingKeeper, SavedRing } from "../cluster/rings.ts";
-import { Databases } from "./databases.ts";
-import { bindDump } from "./dump.ts";
-import { Executor } from "./native/executor.ts";
-import { bindFill, Filler } from "./fill.ts";
+import { Filler } from "./fill.ts";
 import { SlotHandOver, SLOTS_MS_MIN, slotsThatNeed } from "./hand_over.ts";
-import { awaitedByFirstWrites } from "./first_writes.ts";
-import { Holds } from "./holds.ts";
-import { Lists } from "./listing.ts";
 import { MasterCalls, Membership } from "./membership.ts";
-import { OperateStream } from "./native/operate_stream.ts";
-import { hasRejoined } from "./rejoining.ts";
-import { commandOf, inspectionOf, type ReportedOptions, statusOf } from "./reports.ts";
+import { bindPortRules } from "./port_rules.ts";
+import { commandOf, type ReportedOptions, statusOf } from "./reports.ts";
 import type { Indexes } from "./search/indexes.ts";
+import { Readiness } from "./readiness.ts";
+import { bindDataServices, bindReplicaServices } from "./services.ts";
+import { bindToRing, openStorage } from "./storage.ts";
 import { NodeSlots } from "./slots.ts";
 import { HISTORY_STEPS } from "./traffic.ts";
-import { UnaryCalls } from "./native/unary_calls.ts";
 import { advertisedFor } from "../platform/address.ts";
 import { known } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
 import { GracefulStop } from "../platform/graceful_stop.ts";
-import { SINGLE_SLOT } from "../platform/limits.ts";
-import { Listeners } from "../platform/listeners.ts";
-import { type Metric } from "../platform/metrics.ts";
+import type { Metric } from "../platform/metrics.ts";
 import type { Address, Call, Caller, Cancel, Listener, Services } from "../platform/ports.ts";
 import type { Silences } from "../platform/silences.ts";
 import type { Ownership } from "../replication/ownership.ts";
-import { hasLeft, isDrained } from "../ring/departures.ts";
-import { checkSlots } from "../ring/keys.ts";
-import { replacedCluster } from "../ring/other_cluster.ts";
-import { placementOf, takesOnlyStandbys } from "../ring/placement.ts";
-import {
-  checkMeant,
-  checkSameSettings,
-  clusterSettingsOf,
-  isBlank,
-  isStraggler,
-  membersOf,
-  type NodeRef,
-  type Ring,
-  sameRef,
-  unfitnessOf,
-} from "../ring/ring.ts";
-import { Health } from "../rpc/health.ts";
-import { admin, kv } from "../rpc/messages.ts";
+import { checkMeant, isStraggler, membersOf, type NodeRef, type Ring, unfitnessOf } from "../ring/ring.ts";
+import { admin } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
-import { Engine } from "../storage/engine.ts";
-import { buffersUnder } from "../storage/memory_budget.ts";
+import type { Engine } from "../storage/engine.ts";
 import { Transactions } from "../txn/transactions.ts";
 import type { CopyState, DrainReply, DrainRequest } from "../../proto/gen/kv/v1/admin.ts";
-import type { GiveUpReply, GiveUpRequest } from "../../proto/gen/kv/v1/cluster.ts";
+import type { PortRules } from "../../proto/gen/kv/v1/databases.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 import { bindSettings } from "../cluster/settings.ts";
 import { followTlsStage } from "../ring/tls.ts";
@@ -67,6 +42,8 @@ interface DataNodeOptions extends ReportedOptions {
   /** Whether this is the cluster's only node, and the master and the coordinator run in its process. */
   readonly isOnlyNode?: boolean;
   readonly peer?: Peer | undefined;
+  /** The rules of the Redis port in the same process. */
+  readonly portRules?: () => PortRules | undefined;
   /** Binds further services to the node's port. */
   readonly bindMore?: (services: Services, node: DataNode) => void;
   /** Gives the servers a new secret, if they share one with other processes. */
@@ -81,8 +58,6 @@ interface Peer {
   readonly hasVoters: boolean;
 }
 
-/** A new data node reports ready when it has its share of the slots, or after this time. */
-const SHARE_WAIT_MS = 5000;
 /** How long a node that has left tries to delete its replicas. */
 const ORPHANS_WAIT_MS = 3000;
 /** How often a node that takes no more writes looks whether the last ones have ended. */
@@ -101,10 +76,8 @@ export class DataNode {
   readonly #rings = new RingKeeper();
   readonly access: RingAccess;
   readonly #saved: SavedRing;
-  readonly #health = new Health();
+  readonly #readiness: Readiness;
   readonly #graceful: GracefulStop;
-  readonly #ready = Promise.withResolvers<void>();
-  readonly #readyListeners = new Listeners<[NodeRole]>();
   /** The ring that the node has read from its data directory at its start, whether it uses that ring or not. */
   #loaded: Ring | undefined;
   /**
@@ -116,30 +89,17 @@ export class DataNode {
   #listener: Listener | undefined;
   #membership: Membership | undefined;
   #master: MasterCalls | undefined;
-  /** The role that the ring gives to this process, and since when. */
-  #listed: { readonly role: NodeRole; readonly sinceMs: number } | undefined;
-  #readyAs: NodeRole | undefined;
-  /** Whether the node's directory had not been part of a cluster before this start. */
-  #isNew = false;
-  /** Whether the node has been ready, is not cut off from the other nodes, and is not stopping. */
-  #isInTouch = false;
-  /**
-   * Whether the node's replicas, links and ZooKeeper vote have been in working order at any time since its start. See
-   * `rejoining.ts`.
-   */
-  #hasRejoined = false;
-  #cancelShareWait: Cancel = () => {};
   #hasLeft = false;
   #stopping: Promise<void> | undefined;
 
   constructor(private readonly options: DataNodeOptions) {
     const { clock, disk, log } = options.world;
-    this.access = new RingAccess(this.#rings, () => this.#isInTouch, options.credentials);
+    this.#readiness = new Readiness(options, this.#rings, () => options.peer?.status()?.serves ?? true);
+    this.access = new RingAccess(this.#rings, () => this.#readiness.isInTouch, options.credentials);
     this.#rings.onRing((ring) => followTlsStage(options.world.certificates, ring));
     this.#startedMs = clock.monotonicMs();
     this.#graceful = options.gracefulStop ?? new GracefulStop();
     this.#saved = new SavedRing(clock, disk, options.directory, log);
-    this.#ready.promise.catch(() => {});
   }
 
   /** The node's advertised address. Once the node listens, it has the port that was taken. */
@@ -157,7 +117,7 @@ export class DataNode {
   }
 
   get role(): NodeRole {
-    return this.#listed?.role ?? this.options.role;
+    return this.#readiness.listedRole ?? this.options.role;
   }
 
   /** The present state of this node's replica of a slot, for checkers. It is undefined until the storage is open. */
@@ -220,7 +180,7 @@ export class DataNode {
    * replicas in all of its slots.
    */
   get isReady(): boolean {
-    return this.#health.serving;
+    return this.#readiness.health.serving;
   }
 
   /**
@@ -228,8 +188,7 @@ export class DataNode {
    * `rejoining.ts`.
    */
   get hasRejoined(): boolean {
-    this.#noteRejoined();
-    return this.#hasRejoined;
+    return this.#readiness.hasRejoined;
   }
 
   /** Whether the node stops, or has stopped, because it was drained. */
@@ -268,7 +227,7 @@ export class DataNode {
 
   /** Calls the listener when the node is ready in its first role, and again whenever it is in another one. */
   onReady(listener: (role: NodeRole) => void): Cancel {
-    return this.#readyListeners.add(listener);
+    return this.#readiness.onReady(listener);
   }
 
   /**
@@ -285,7 +244,7 @@ export class DataNode {
       throw error;
     }
     try {
-      await explainingWait(this.options.world, this.#ready.promise, () => this.#whyNotReady());
+      await explainingWait(this.options.world, this.#readiness.ready, () => this.#whyNotReady());
     } catch (error) {
       if (!this.#hasLeft) throw error;
       await this.stopped;
@@ -337,21 +296,12 @@ export class DataNode {
   async #open(): Promise<void> {
     this.#checkGoesOn();
     const { world, config, directory, address, coordinator, role } = this.options;
-    const settings = clusterSettingsOf(config);
-    const mayBlock = this.options.isOnlyNode ?? world.isAlone;
-    const limits = {
-      // A blocking fsync holds up heartbeats, so other processes would take a stall of the disk for a failure.
-      ...!mayBlock && { syncNowBytesMax: 0 },
-      ...config,
-      ...buffersUnder(world.memoryGuard, config.cacheBytesMax),
-      memoryBytesMax: config.memoryBytesMax || (world.memoryGuard?.budgetBytes ?? 0),
-    };
-    const engine = await Engine.open({ ...world, directory, clusterId: undefined, settings, limits });
-    this.#isNew = engine.clusterId === undefined;
+    const engine = await openStorage(world, config, directory, this.options.isOnlyNode ?? world.isAlone);
     const self = { id: engine.nodeId, incarnation: engine.incarnation };
     const knowsMaster = (address: Address) => this.#membership?.knowsMaster(address) ?? false;
     const master = this.#master = new MasterCalls(world, this.#rings, self, knowsMaster);
-    this.#opened = new NodeSlots(engine, self, master, config, world, () => this.#checkReady());
+    this.#opened = new NodeSlots(engine, self, master, config, world, () => this.#readiness.check());
+    this.#readiness.opened(this.#opened);
     this.#checkGoesOn();
     engine.onFailure((error) => this.#fail(error));
 
@@ -399,7 +349,9 @@ export class DataNode {
     if (this.#membership.masters.length === 0) {
       return "no master is running, which must add the node to the ring";
     }
-    if (this.#listed === undefined) return "no active master has added the node to the ring yet";
+    if (this.#readiness.listedRole === undefined) {
+      return "no active master has added the node to the ring yet";
+    }
     return "the node has no label yet, or does not serve its slots";
   }
 
@@ -412,25 +364,10 @@ export class DataNode {
   }
 
   #bind(services: Services): void {
-    const { engine, ownership } = this.#slots;
-    const { config, world } = this.options;
-    const { clock } = world;
-    const { senders, transactions, uncommitted, reclaimer } = this.#slots;
-    const executor = new Executor(engine, ownership, transactions, uncommitted, reclaimer, config, clock);
-    ownership.onReplied(senders.sendReplies);
-    services.stream(kv.operate, (replies, caller) => {
-      replies.send({ replies: [], nodeId: this.self.id });
-      return new OperateStream(executor, clock, replies, senders, caller);
-    });
-    bindKeyCalls(services, this.#rings, world, new UnaryCalls(executor, senders.metrics, clock));
-    const { settle } = this.#slots;
-    new Lists(engine, ownership, config, settle).bind(services);
-    new Databases(engine, ownership, settle).bind(services);
-    bindFill(services, transactions, clock, config);
-    new Holds(engine, ownership, transactions, clock, config.msn).bind(services);
-    bindDump(services, engine, ownership, settle);
-    this.#slots.watches.bind(services);
-    this.#slots.bind(services);
+    const { config, world, world: { clock } } = this.options;
+    const slots = this.#slots;
+    bindDataServices(services, slots, this.#rings, config, world);
+    bindPortRules(services, slots, this.options.portRules);
     bindRouting(services, this.#rings, clock, {
       ping: () => ({ ...this.#ping(), isStopping: this.#graceful.hasBegun || undefined }),
       status: (caller) => this.status(caller),
@@ -439,23 +376,14 @@ export class DataNode {
       services,
       this.#rings,
       clock,
-      () => senders.metrics.traffic.read(clock.monotonicMs(), HISTORY_STEPS),
+      () => slots.senders.metrics.traffic.read(clock.monotonicMs(), HISTORY_STEPS),
     );
-    this.#health.bind(services);
+    this.#readiness.health.bind(services);
     services.unary(cluster.offerRing, (message) => {
       this.#master?.offer(message);
       return { ringVersion: this.#rings.version };
     });
-    services.unary(cluster.inspect, (request) => {
-      checkMeant(request.node, this.self);
-      return inspectionOf(this.#slots, this.#rings.ring, request);
-    });
-    services.unary(cluster.giveUp, (request) => this.#giveUp(request));
-    services.unary(admin.copies, ({ node, slots }) => {
-      checkMeant(node, this.self);
-      checkSlots(slots, config.msn);
-      return { copies: this.#slots.states(slots) };
-    });
+    bindReplicaServices(services, slots, this.#rings, config);
     services.unary(admin.drain, (request) => this.#drain(request));
     bindSettings(services, this.options, commandOf(this.options));
     services.unary(admin.rotateSecret, async (_, __, call) => {
@@ -478,21 +406,8 @@ export class DataNode {
   #adopt(ring: Ring): void {
     if (this.#stopping !== undefined) return;
     const { engine, ownership } = this.#slots;
-    const successor = membersOf(ring).find(({ ref }) =>
-      ref.id === this.self.id && ref.incarnation > this.self.incarnation
-    );
-    if (successor !== undefined) return this.#fail(replacedBy(successor.address));
-    const isForeign = engine.clusterId !== undefined && engine.clusterId !== ring.clusterId;
-    if (isForeign && isDrained(ring, this.self.id)) {
-      return this.#fail(new KvError("refused", replacedCluster(this.options.directory)));
-    }
     try {
-      checkSameSettings(clusterSettingsOf(this.options.config), ring.settings);
-      // Does not bind the directory to a blank ring: the coordinator may have lost its data, and the real ring may
-      // come back.
-      if (engine.clusterId !== undefined || !isBlank(ring)) {
-        engine.adoptCluster(ring.clusterId, ring.settings);
-      }
+      bindToRing(engine, ring, this.options.config);
     } catch (error) {
       return this.#fail(error as Error);
     }
@@ -500,110 +415,14 @@ export class DataNode {
     ownership.adopt(ring);
     this.#slots.eviction.adopt(ring);
     this.#slots.search.ringChanged();
-    this.#checkReady();
-    this.#noteRejoined();
-  }
-
-  #noteRejoined(): void {
-    const { ring } = this.#rings;
-    if (this.#hasRejoined || ring === undefined || this.#readyAs === undefined) return;
-    const canVote = this.options.peer?.status()?.serves ?? true;
-    const { self, peers, builds } = this.#slots;
-    this.#hasRejoined = hasRejoined({ self, ring, peers, builds, canVote });
-  }
-
-  /**
-   * Updates whether the node reports itself as ready. A standby is ready once the ring lists it. A data node is ready
-   * when it serves the slots that the placement gives it, or after `SHARE_WAIT_MS`. In a new cluster, both also wait
-   * until a write can succeed.
-   */
-  #checkReady(): void {
-    const { ring } = this.#rings;
-    if (ring === undefined || this.#stopping !== undefined) return;
-    this.#noteRole(ring);
-    // A load balancer must not send clients to a node that is cut off.
-    const { isCutOff } = this.#slots.peers;
-    if (this.#readyAs !== undefined) this.#setInTouch(!isCutOff && !hasLeft(ring, this.self.id));
-    if (this.#listed === undefined || this.#listed.role === this.#readyAs) return;
-    const { role, sinceMs } = this.#listed;
-    const waitedMs = this.options.world.clock.monotonicMs() - sinceMs;
-    if (this.#awaitsFirstWrites(ring, waitedMs)) return;
-    if (role === "standby" && this.options.role !== "standby") {
-      // A data node among the standbys waits for its label.
-      if (!takesOnlyStandbys(ring)) return;
-      const why = ring.slots.length === SINGLE_SLOT
-        ? "a single-slot cluster has one data node"
-        : "each shard has a data node";
-      this.options.world.log("info", `this node is a standby: ${why}`);
-    }
-    if (role === "data" && waitedMs < SHARE_WAIT_MS && !this.#servesShare(ring)) return;
-    this.#readyAs = role;
-    this.#setInTouch(!isCutOff);
-    this.#readyListeners.emit(role);
-    this.#ready.resolve();
-  }
-
-  /**
-   * Whether a new node waits for its cluster to take writes. Machines with peers know that those are coming. A separate
-   * process waits for further nodes only for a while, because a script may start the next one when this one is ready.
-   */
-  #awaitsFirstWrites(ring: Ring, waitedMs: number): boolean {
-    if (!this.#isNew || this.#readyAs !== undefined) return false;
-    const awaited = awaitedByFirstWrites(ring, this.#slots);
-    if (awaited !== "nodes") return awaited !== undefined;
-    return waitedMs < SHARE_WAIT_MS || this.options.launch?.()?.kind === "peers";
-  }
-
-  #setInTouch(isInTouch: boolean): void {
-    this.#isInTouch = isInTouch;
-    this.#health.set(isInTouch && !this.#slots.isBlocked);
-  }
-
-  #noteRole({ nodes, standbys }: Ring): void {
-    const isListed = ({ ref }: { readonly ref: NodeRef }) => sameRef(ref, this.self);
-    const role = nodes.some(isListed) ? "data" : standbys.some(isListed) ? "standby" : undefined;
-    if (role === this.#listed?.role) return;
-    const { clock } = this.options.world;
-    this.#listed = role && { role, sinceMs: clock.monotonicMs() };
-    this.#cancelShareWait();
-    this.#checkReadyLater();
-  }
-
-  /** Checks again when the wait for a share is over, and then until the node is ready, since an owner may fall silent. */
-  #checkReadyLater(isFirst = true): void {
-    const { clock, log } = this.options.world;
-    this.#cancelShareWait = clock.after(SHARE_WAIT_MS, () => {
-      this.#checkReady();
-      if (this.#readyAs !== undefined || this.#stopping !== undefined || this.#listed === undefined) return;
-      if (isFirst && this.#isNew && this.ring && awaitedByFirstWrites(this.ring, this.#slots) === "nodes") {
-        const { minInSync } = this.#slots.ownership;
-        log("info", "this node is not ready until a write can succeed: start the other nodes", { minInSync });
-      }
-      this.#checkReadyLater(false);
-    });
-  }
-
-  /** Whether the node owns and serves all slots that the placement gives to it, except those that wait for its indexes. */
-  #servesShare(ring: Ring): boolean {
-    const { self, builds, ownership: { owners } } = this.#slots;
-    const { wanted } = placementOf(ring);
-    return ring.slots.every(({ owner }, slot) =>
-      !sameRef(wanted[slot]?.ref, self) || sameRef(owner, self) || builds.isBuilding(slot)
-    ) &&
-      !owners.values().some(({ state }) => state === "starting");
-  }
-
-  /** Stops serving the slots, because an operator is about to force another owner on them. */
-  #giveUp({ node, slots, epochs }: GiveUpRequest): GiveUpReply {
-    checkMeant(node, this.self);
-    for (const [i, slot] of slots.entries()) this.#slots.ownership.heard(slot, epochs[i]!);
-    return {};
+    this.#readiness.check();
+    this.#readiness.noteRejoined();
   }
 
   #ping() {
     return {
       role: this.role,
-      active: this.#health.serving,
+      active: this.#readiness.health.serving,
       ringVersion: this.#rings.version,
       node: this.self,
     };
@@ -671,7 +490,7 @@ export class DataNode {
 
   #fail(error: Error): void {
     this.options.world.log("error", "the node stops", { error: error.message });
-    this.#ready.reject(error);
+    this.#readiness.stop(error);
     this.#stop(error);
   }
 
@@ -684,9 +503,7 @@ export class DataNode {
   }
 
   async #shutDown(): Promise<void> {
-    this.#setInTouch(false);
-    this.#cancelShareWait();
-    this.#ready.reject(stoppedEarly());
+    this.#readiness.stop(stoppedEarly());
     await this.#opening?.catch(() => {});
     this.#opened?.stop();
     await this.#membership?.stop();
@@ -696,17 +513,6 @@ export class DataNode {
     // A record that has arrived already may be appended until the engine closes.
     await this.#opened?.engine.close(() => ownership?.cleanStop.save((slot) => ownership.isConfirmed(slot)));
   }
-}
-
-/**
- * The error of a node whose place in the ring another process has taken. Only a process on a copy of its directory can
- * do that.
- */
-function replacedBy(address: Address): KvError {
-  const message =
-    `the process at ${address} has taken the place of this one: one of the two directories is a copy of ` +
-    "the other. To add a node here, give it a new directory, and keep this one until kv status is healthy";
-  return new KvError("refused", message);
 }
 
 function stoppedEarly(): KvError {

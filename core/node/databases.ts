@@ -6,7 +6,8 @@ import { permissionsOf } from "../acl/rights.ts";
 import { garbageOf } from "../keyspace/tree/garbage.ts";
 import { denialText } from "../keyspace/redis/denial.ts";
 import { matchingOf } from "../keyspace/protocol/glob.ts";
-import { decodeRowName, RowType, Space, TYPE_NAMES } from "../keyspace/rows.ts";
+import { decodeRowName, keyOfName, RowType, Space, spaceOfName, TYPE_NAMES } from "../keyspace/rows.ts";
+import { isAttached } from "../keyspace/session_rows.ts";
 import type { Steps } from "../keyspace/steps.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
@@ -102,7 +103,8 @@ export class Databases {
     return page;
   }
 
-  async sizes({ slots, estimate, flush, db }: SizesRequest, caller: Caller, call: Call): Promise<SizesReply> {
+  async sizes(request: SizesRequest, caller: Caller, call: Call): Promise<SizesReply> {
+    const { slots, estimate, flush, db, withoutSessions } = request;
     const { engine } = this;
     checkSlots(slots, engine.options.settings.msn);
     if (flush) checkFlush(caller, db === undefined ? ["flushall"] : ["flushdb", "flushall"]);
@@ -120,7 +122,10 @@ export class Databases {
     const dbs = [...ALL_LOW_DATABASES, ...high];
     const total = (countOf: (slot: number, db: number) => number) =>
       dbs.map((db) => ready.reduce((sum, slot) => sum + countOf(slot, db), 0));
-    const keys = total((slot, db) => engine.rowCount(slot, db));
+    const leftOut = this.#attachedKeys(withoutSessions ? ready : []);
+    const keys = total((slot, db) => engine.rowCount(slot, db)).map((count, i) =>
+      count - (leftOut.get(dbs[i]!) ?? 0)
+    );
     const expiring = total((slot, db) => engine.slot(slot).expiringIn(db));
     const ttlSumsMs = expiring.map((count, i) =>
       estimate && count > 0 ? count * this.#meanTtlMs(ready, dbs[i]!) : 0
@@ -128,6 +133,18 @@ export class Databases {
     const expiringHashes = estimate ? this.#expiringHashes(ready, dbs, keys) : [];
     for (const slot of ready) this.slots.ownerAt(slot).checkServing();
     return { keys, expiring, ttlSumsMs, expiringHashes, slotsDone: ready.length, highDatabases: [...high] };
+  }
+
+  /** Counts the keys of sessions in these slots, by database. */
+  #attachedKeys(slots: readonly number[]): Map<number, number> {
+    const counts = new Map<number, number>();
+    for (const slot of slots) {
+      for (const name of this.engine.scans.rowKeys(slot, Space.Attached)) {
+        const db = spaceOfName(name);
+        if (isAttached(this.engine, slot, db, keyOfName(name))) counts.set(db, (counts.get(db) ?? 0) + 1);
+      }
+    }
+    return counts;
   }
 
   /** Resolves when the slot has no flushed keys left in the database, or in any database if `db` is undefined. */

@@ -13,6 +13,8 @@ import { isFileFree } from "../txn/slot.ts";
 import type { Transactions } from "../txn/transactions.ts";
 import { inRecords } from "./delete_records.ts";
 import { FieldExpiry } from "./field_expiry.ts";
+import { Sessions } from "./sessions.ts";
+import { Pause } from "../../proto/gen/kv/v1/databases.ts";
 
 const PASS_PERIOD_MS = 100;
 const RESTING_PERIOD_MS = 250;
@@ -33,6 +35,7 @@ const WINDOW_MS_MAX = 250;
 export class Expiry {
   /** When the last record of deletes committed, by the monotonic clock. */
   deletedMs = -Infinity;
+  readonly sessions: Sessions;
   readonly #fields: FieldExpiry;
   #cancel: Cancel | undefined;
   #isStopped = false;
@@ -41,6 +44,8 @@ export class Expiry {
   readonly #commits = new Set<Promise<void>>();
   /** When CLIENT PAUSE ends, by the monotonic clock. The search for expired rows rests until then. */
   #pausedUntilMs = -Infinity;
+  /** Whether that pause holds back reads too. */
+  #holdsReads = false;
 
   constructor(
     private readonly engine: Engine,
@@ -54,8 +59,15 @@ export class Expiry {
     private readonly isAlone = false,
   ) {
     this.#fields = new FieldExpiry(engine, ownership, transactions, clock);
+    this.sessions = new Sessions({ engine, ownership, transactions, clock });
     this.#resume();
     if (isAlone) engine.onDurable(() => this.#resume());
+  }
+
+  /** What the CLIENT PAUSE that has stopped expiry holds back. As in Redis, a second one does not weaken the first. */
+  get pause(): Pause {
+    if (this.clock.monotonicMs() >= this.#pausedUntilMs) return Pause.NO_PAUSE;
+    return this.#holdsReads ? Pause.PAUSE_ALL : Pause.PAUSE_WRITES;
   }
 
   /** Whether a row of any replica may have expired, or a field of a hash. It is false while expiry is off. */
@@ -80,7 +92,8 @@ export class Expiry {
   }
 
   bind(services: Services): void {
-    services.unary(databases.pauseExpiry, ({ durationMs }) => {
+    services.unary(databases.pauseExpiry, ({ durationMs, holdsReads }) => {
+      this.#holdsReads = holdsReads === true || this.pause === Pause.PAUSE_ALL;
       this.#pausedUntilMs = Math.max(this.#pausedUntilMs, this.clock.monotonicMs() + durationMs);
       this.#fields.clear();
       return {};
@@ -195,6 +208,7 @@ export class Expiry {
     for (const row of rows) {
       const { slot, space, key } = row;
       if (space === Space.Timers) this.#fields.add(slot, key);
+      else if (space === Space.Sessions) this.sessions.expire(owner, key);
       else if (served.mayExpire(rowName(space, key)) && isFileFree(this.engine, key, "write")) free.push(row);
     }
     for (const group of inRecords(free)) {

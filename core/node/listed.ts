@@ -1,4 +1,4 @@
-/** How lists and watches show a row of database 0. */
+/** How lists and watches show a row of a database. */
 
 import { RowType, STORED_TYPE_NAMES } from "../keyspace/rows.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";

@@ -5,7 +5,9 @@ import { KeyMerge } from "./key_merge.ts";
 import { listedEntry } from "./listed.ts";
 import { flattened, pagedLength } from "./paged_strings.ts";
 import type { Settle } from "./settle.ts";
+import { databaseRefusal } from "../acl/rights.ts";
 import { RowType, STORED_TYPE_NAMES } from "../keyspace/rows.ts";
+import { isAttached } from "../keyspace/session_rows.ts";
 import { lacksId } from "../keyspace/tree/collection.ts";
 import { known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
@@ -61,7 +63,7 @@ type ListedSlots = Pick<Ownership, "owned"> & Partial<Pick<Ownership, "ring">> &
 
 /**
  * Lists and counts the keys of the slots that this node owns. An expired key is included until its delete commits.
- * List and Count see database 0 only. A count includes collections; a list has them on request.
+ * A count includes collections; a list has them on request.
  * While the copy of a Redis is partial, only its load is answered, which looks for the keys to replace.
  */
 export class Lists {
@@ -81,8 +83,8 @@ export class Lists {
 
   async list(request: ListRequest, caller: Caller, call: Call): Promise<ListReply> {
     const { asked, from, until } = this.#admit(request, caller);
-    await this.#sort(asked, call);
-    await this.#settle(asked, from, until, call);
+    await this.#sort(asked, call, request.db);
+    await this.#settle(asked, from, until, call, request.db);
     await this.#confirm(asked);
     if (!request.takesPartialCopy) checkWholeCopy(this.slots.ring);
     const { entries, next } = this.#page(request, asked, from, until);
@@ -93,15 +95,19 @@ export class Lists {
 
   async count(request: ListRequest, caller: Caller, call: Call): Promise<CountReply> {
     const { asked, from, until } = this.#admit(request, caller);
-    await this.#sort(asked, call);
-    await this.#settle(asked, from, until, call);
+    await this.#sort(asked, call, request.db);
+    await this.#settle(asked, from, until, call, request.db);
     await this.#confirm(asked);
     checkWholeCopy(this.slots.ring);
     const counts = new Map<number, number>();
     for (const slot of asked.slots) {
       asked.attempt(
         slot,
-        () => counts.set(slot, this.engine.sorted.countKeys(slot, from, until, request.withoutWaiters)),
+        () =>
+          counts.set(
+            slot,
+            this.engine.sorted.countKeys(slot, from, until, request.withoutWaiters, request.db),
+          ),
       );
     }
     const refused = this.#checkServing(asked);
@@ -137,7 +143,7 @@ export class Lists {
   async describe(request: DescribeRequest, caller: Caller, call: Call): Promise<BrowseReply> {
     const { db, key, value, knownVersion } = request;
     checkDatabase(db);
-    const refusal = caller.refusal("read", key);
+    const refusal = caller.refusal("read", key) ?? databaseRefusal(caller, db);
     if (refusal !== undefined) throw refusal;
     const slot = slotOfBytes(this.layout, key);
     const name = readBinary(shortened(key));
@@ -147,6 +153,7 @@ export class Lists {
     if (!request.takesPartialCopy) checkWholeCopy(this.slots.ring);
     const entries: BrowsedEntry[] = [];
     asked.attempt(slot, () => {
+      if (request.withoutSessions && isAttached(this.engine, slot, db, name)) return;
       const row = this.engine.rowInfo(slot, db, name);
       if (row !== undefined) {
         entries.push(this.#described(slot, db, name, value && row.version !== knownVersion));
@@ -159,9 +166,10 @@ export class Lists {
   /** Validates the request and checks the caller's rights. Throws KvError `invalid` or `forbidden`. */
   #admit(request: ListRequest, caller: Caller): { asked: AskedSlots; from: string; until: string } {
     checkSlots(request.slots, this.layout.msn);
+    checkDatabase(request.db ?? 0);
     const from = shortened(request.from);
     const until = shortened(request.until);
-    const refusal = caller.refusalOfAll(from, until);
+    const refusal = caller.refusalOfAll(from, until) ?? databaseRefusal(caller, request.db ?? 0);
     if (refusal !== undefined) throw refusal;
     return { asked: this.#owned(request.slots), from: readBinary(from) || "\0", until: readBinary(until) };
   }
@@ -233,10 +241,10 @@ export class Lists {
       request.limit || Infinity,
       request.keysOnly || request.roots ? KEYS_PER_ENTRY * listedMax : listedMax,
     );
-    const { reverse = false } = request;
+    const { reverse = false, db } = request;
     const { sorted } = this.engine;
     const keysOf = (slot: number) =>
-      reverse ? sorted.keysDown(slot, from, until) : sorted.keysFrom(slot, from, until);
+      reverse ? sorted.keysDown(slot, from, until, db) : sorted.keysFrom(slot, from, until, db);
     const merge = new KeyMerge(reverse);
     for (const slot of asked.slots) asked.attempt(slot, () => merge.add(slot, keysOf(slot)));
     const entries: Listed[] = [];
@@ -265,7 +273,8 @@ export class Lists {
    * directory. Each entry has a part for every slot that contributes to it. A directory costs one step per slot,
    * whatever its size.
    */
-  #foldedPage({ db, limit, values }: BrowseRequest, browsing: Browsing, asked: AskedSlots): FoldedPage {
+  #foldedPage(request: BrowseRequest, browsing: Browsing, asked: AskedSlots): FoldedPage {
+    const { db, limit, values, withoutSessions } = request;
     const { limits: { listedMax }, options: { clock } } = this.engine;
     const entriesMax = Math.min(limit || Infinity, values ? listedMax : KEYS_PER_ENTRY * listedMax);
     const merge = new KeyMerge();
@@ -287,6 +296,7 @@ export class Lists {
         bytes += name.length;
       }
       asked.attempt(slot, () => {
+        if (withoutSessions && directory === undefined && isAttached(this.engine, slot, db, key)) return;
         const entry = directory === undefined
           ? this.#described(slot, db, key, values)
           : { ...DIRECTORY, key: bytesFromBinary(directory), keys: browsing.count(slot, directory) };
@@ -320,22 +330,23 @@ export class Lists {
     };
   }
 
-  /** The key's entry in a list, or undefined if it is a collection and the request does not ask for those. */
+  /** The key's entry in a list, or undefined if the request does not ask for its kind of key. */
   #entryOf(
-    { keysOnly, types, roots = false }: ListRequest,
+    { keysOnly, types, roots = false, db = 0, withoutSessions }: ListRequest,
     slot: number,
     key: string,
   ): ListedEntry | undefined {
     const { engine } = this;
-    const type = engine.typeOf(slot, key);
+    if (withoutSessions && isAttached(engine, slot, db, key)) return undefined;
+    const type = engine.typeOf(slot, key, db);
     const isRead = type === RowType.PagedString || ((type === RowType.String || roots) && !keysOnly);
     const row = known(
       isRead
-        ? (roots ? engine.readUncached(slot, key) : engine.read(slot, key))
-        : engine.rowInfo(slot, 0, key),
+        ? (roots ? engine.readUncached(slot, key, db) : engine.read(slot, key, db))
+        : engine.rowInfo(slot, db, key),
       "the row of a listed key",
     );
-    const shown = flattened(engine, { slot, space: 0, key }, { value: EMPTY, ...row }, !keysOnly);
+    const shown = flattened(engine, { slot, space: db, key }, { value: EMPTY, ...row }, !keysOnly);
     const isString = shown.type === RowType.String;
     if (!isString && !types) return undefined;
     const ttlMs = this.slots.ownerAt(slot).wireTtlMs(row.expiresAtMs);

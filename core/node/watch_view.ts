@@ -2,6 +2,8 @@
 
 import { listedEntry } from "./listed.ts";
 import { flattened } from "./paged_strings.ts";
+import { databaseRefusal } from "../acl/rights.ts";
+import { attaches, isAttached } from "../keyspace/session_rows.ts";
 import { isBookkeeping } from "../keyspace/stamps.ts";
 import {
   ALL_HIGH_DATABASES,
@@ -18,10 +20,18 @@ import { KvError } from "../platform/errors.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import type { Caller } from "../platform/ports.ts";
 import { firstWhere } from "../platform/search.ts";
-import { ALL_LOW_DATABASES, checkDatabase, isHighDatabase, spaceNumber } from "../platform/spaces.ts";
+import {
+  ALL_LOW_DATABASES,
+  checkDatabase,
+  isDatabase,
+  isHighDatabase,
+  spaceNumber,
+} from "../platform/spaces.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import type { Engine } from "../storage/engine.ts";
 import type { Entry } from "../storage/entries/entries.ts";
+import { effectsOf } from "../storage/log/effects.ts";
+import type { LogRecord } from "../storage/log/record.ts";
 import type { Change, ListedEntry, WatchRequest } from "../../proto/gen/kv/v1/kv.ts";
 
 const KEY_SPACES = [...ALL_LOW_DATABASES, Space.System];
@@ -57,7 +67,7 @@ export class WatchView {
   /** Throws if the request is invalid, or the caller may not read its range. */
   constructor(private readonly parts: ViewParts, private readonly caller: Caller, request: WatchRequest) {
     const { from, until, anyOrder, types, db = 0, rows, pages } = request;
-    const refusal = this.caller.refusalOfAll(from, until);
+    const refusal = this.caller.refusalOfAll(from, until) ?? databaseRefusal(caller, db);
     if (refusal !== undefined) throw refusal;
     this.from = boundOf(from);
     this.until = boundOf(until);
@@ -75,6 +85,15 @@ export class WatchView {
     this.hasHighDatabases = rows === true;
     checkDatabase(db);
     this.spaces = !rows ? [db] : pages ? [...KEY_SPACES, Space.Pages] : KEY_SPACES;
+  }
+
+  get isOneKey(): boolean {
+    return this.until === `${this.from}\0`;
+  }
+
+  /** Whether a flush has removed keys of the slot whose deletes are not in its log yet. */
+  awaitsSweep(slot: number): boolean {
+    return this.spaces.some((space) => this.parts.engine.slot(slot).floorOf(space) > 0);
   }
 
   /** Whether any of these sorted rows may be visible. See {@link isVisible}. */
@@ -105,6 +124,18 @@ export class WatchView {
     // Only a backup gets the empty key.
     if (key === "") return this.pages && this.caller.refusal("read", EMPTY) === undefined;
     return key >= this.from && (this.until === "" || key < this.until);
+  }
+
+  /** Whether the listing leaves out this committed row. A backup has no keys of sessions: nothing would delete them. */
+  leavesOut(slot: number, space: number, key: string): boolean {
+    return this.pages && isDatabase(space) && isAttached(this.parts.engine, slot, space, key);
+  }
+
+  /** The record's effects for this client. For a backup, a put in a session deletes the key: see {@link leavesOut}. */
+  effectsOf(record: LogRecord): readonly Effect[] {
+    const effects = effectsOf(record);
+    if (!this.pages || !attaches(effects)) return effects;
+    return effects.map(({ space, key }) => ({ space, key, row: undefined, expired: false }));
   }
 
   /** Throws if the client takes only strings, in any order, and the slot has other data. */

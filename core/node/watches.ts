@@ -287,11 +287,16 @@ class WatchStream implements Incoming<WatchRequest> {
     if (this.#flushScheduled) return;
     this.#flushScheduled = true;
     const { clock } = this.watches;
-    clock.after(Math.max(0, this.#flushedMs + BATCH_MS - clock.monotonicMs()), () => {
+    const flush = () => {
       this.#flushScheduled = false;
-      this.#flushedMs = clock.monotonicMs();
+      // A short listing does not delay the first change.
+      if (this.#number > 0 || !this.#view.isOneKey) this.#flushedMs = clock.monotonicMs();
       this.#flush();
-    });
+    };
+    const delayMs = Math.max(0, this.#flushedMs + BATCH_MS - clock.monotonicMs());
+    // The waiter of a lock watches one key, and even the shortest timer would be much of its wait.
+    if (delayMs === 0 && this.#view.isOneKey) clock.afterTurn(flush);
+    else clock.after(delayMs, flush);
   }
 
   #flush(): void {
@@ -375,7 +380,7 @@ class WatchStream implements Incoming<WatchRequest> {
         term: view.isResumable ? termAt(owner, watch.lsn) : watch.term,
       };
       const news = { place, changes, stretch, refused: undefined, resumption, cut };
-      return view.isResumable ? { ...news, isUpToDate } : news;
+      return view.isResumable ? { ...news, isUpToDate: isUpToDate && !view.awaitsSweep(slot) } : news;
     } catch (error) {
       this.#remove(watch);
       const place = { slot, lsn: 0, below: EMPTY, asking };
@@ -460,7 +465,7 @@ class WatchStream implements Incoming<WatchRequest> {
       const before = changes.length;
       let valueBytes = 0;
       // The budget ends a reply only between records, so the effects of a transaction arrive together.
-      for (const effect of effectsOf(record)) {
+      for (const effect of view.effectsOf(record)) {
         if (!isKnown || !view.isVisible(watch.below, effect.space, effect.key)) continue;
         try {
           changes.push(view.changeOf(effect, record.lsn, owner));
@@ -549,6 +554,7 @@ class WatchStream implements Incoming<WatchRequest> {
   #listedRow(watch: SlotWatch, space: number, key: string, owner: SlotOwner): ListedEntry | undefined {
     const { engine } = this.watches;
     const { slot, namesThrough } = watch;
+    if (this.#view.leavesOut(slot, space, key)) return undefined;
     const version = namesThrough > 0 ? engine.rowInfo(slot, space, key)?.version : undefined;
     if (version !== undefined && version <= namesThrough) {
       return { key: bytesFromBinary(key), value: EMPTY, version, ttlMs: 0, isKept: true };

@@ -5,6 +5,8 @@ import type { Actor, Log } from "./ports.ts";
 /** The most characters that an audit line shows of a change or a user's name. The rest is cut off. */
 const CHANGE_LENGTH_MAX = 1000;
 
+/** The message of every line. */
+export const AUDIT = "audit";
 export const REDACTED = "(redacted)";
 
 /**
@@ -20,7 +22,7 @@ export function logChange(
   isCertain = true,
 ): void {
   const text = textOf(change.join(" "));
-  log("info", "audit", {
+  log("info", AUDIT, {
     user: textOf(user),
     client,
     via,

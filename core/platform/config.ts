@@ -1,6 +1,6 @@
 /** Builds the configuration: flags override `cfg.yaml`, which overrides the defaults. Also formats help on settings. */
 
-import { KvError } from "./errors.ts";
+import { KvError, quietly } from "./errors.ts";
 import { layoutOfShards } from "./limits.ts";
 import type { Setting } from "./setting_kinds.ts";
 import { type Config, type Given, RELATIONS, SETTING_NAMES, type SettingName, SETTINGS } from "./settings.ts";
@@ -35,16 +35,9 @@ export async function loadConfig(
 ): Promise<Config> {
   const base = defaults && { ...defaultConfig(), ...defaults };
   const file = path ?? DEFAULT_FILE;
-  // The reader and the parser are loaded only when they are needed: short commands start faster.
+  // The general reader and the parser are loaded only when they are needed: short commands start faster.
   if (path === undefined && !isFile(file)) return configOf(new Map(), flags, [], base);
-  const { readTextFile } = await import("./text_input.ts");
-  let text: string;
-  try {
-    text = readTextFile(file);
-  } catch (error) {
-    if (!(error instanceof KvError)) throw error;
-    throw new ConfigError([error.message, ...path === undefined ? [SKIP_HINT] : []], { cause: error });
-  }
+  const text = plainTextOf(file) ?? await readAnyText(file, path === undefined ? [SKIP_HINT] : []);
   if (text.split("\n").every((line) => /^\s*(#|$)/.test(line))) return configOf(new Map(), flags, [], base);
   const { given, problems, isForeign } = (await import("./config_file.ts")).parseConfigFile(text, file);
   if (path !== undefined || !isForeign) return configOf(given, flags, problems, base);
@@ -52,7 +45,27 @@ export async function loadConfig(
   return configOf(new Map(), flags, [], base);
 }
 
+const PLAIN_BYTES_MAX = 64 << 10;
 const SKIP_HINT = `If ./${DEFAULT_FILE} is not kv's, name another file, or none with --cfg /dev/null`;
+
+/** Returns the content of a small file that needs no conversion and can cause no error, or else undefined. */
+function plainTextOf(path: string): string | undefined {
+  return quietly(() => {
+    const { isFile, size } = Deno.statSync(path);
+    const text = isFile && size <= PLAIN_BYTES_MAX ? Deno.readTextFileSync(path) : "";
+    return /^[\t\n -~]*\n$/.test(text) ? text : undefined;
+  });
+}
+
+async function readAnyText(path: string, hints: readonly string[]): Promise<string> {
+  const { readTextFile } = await import("./text_input.ts");
+  try {
+    return readTextFile(path);
+  } catch (error) {
+    if (!(error instanceof KvError)) throw error;
+    throw new ConfigError([error.message, ...hints], { cause: error });
+  }
+}
 
 /**
  * Whether there is a file at the path. An error other than "not found" counts as yes, so that reading the file reports

@@ -1,6 +1,6 @@
 /** Shares out the file descriptors of the process, so that clients can never take those that storage needs. */
 
-import { KvError } from "./errors.ts";
+import { KvError, messageOf } from "./errors.ts";
 import type { Cancel } from "./ports.ts";
 import { askShell } from "./shell.ts";
 import { environment, stderrLog, systemClock } from "./system.ts";
@@ -182,10 +182,15 @@ export async function loadModule<Module>(load: () => Promise<Module>): Promise<M
   }
 }
 
-let unloadable: Trouble | undefined;
+/** The troubles of the files that this thread could not load, by their causes. */
+const unloadable = new Map<string, Trouble>();
 
-/** Reports that a file of the program is missing or cannot be loaded. */
-export function reportUnloadable(error: unknown): void {
-  unloadable ??= new Trouble({ clock: systemClock, log: stderrLog("error", "server") }, "program-files");
-  unloadable.report(error);
+/** Reports that a file of the program is missing or cannot be loaded. Returns the trouble, for a load that may succeed later. */
+export function reportUnloadable(error: unknown): Trouble {
+  const cause = messageOf(error);
+  const trouble = unloadable.get(cause) ??
+    new Trouble({ clock: systemClock, log: stderrLog("error", "server") }, "program-files");
+  unloadable.set(cause, trouble);
+  trouble.report(cause);
+  return trouble;
 }

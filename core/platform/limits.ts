@@ -45,6 +45,8 @@ export const COORDINATOR_BYTES_MAX = 1_000_000;
 export const LEVELS_MAX = 4;
 /** Bytes of the longest key that a cluster can be set to take. Records have 16 bits for the length. */
 export const KEY_BYTES_MAX = 60 << 10;
+/** Bytes of the ID under which a session has its row in one slot. */
+export const SESSION_ID_BYTES = 16;
 /**
  * Bytes of the longest usual key. It bounds the prefix of a grant and the ticket of a lock, and a log segment must have
  * room for a record with such a key.
@@ -69,6 +71,8 @@ export const TRANSACTION_KEYS_MAX = 10_000;
 export const TRANSACTION_BYTES_MAX = 3 * 2 ** 20;
 /** The longest TTL: 100 years. */
 export const TTL_MS_MAX = 100 * 366 * 24 * 3_600_000;
+/** The longest TTL of a session: a day. Neither a flush nor eviction removes its rows, so only expiry bounds them. */
+export const SESSION_TTL_MS_MAX = 24 * 3_600_000;
 /** The shortest lease that can be configured. A shorter one would expire between two heartbeats of a busy node. */
 export const PROMISE_MS_MIN = 100;
 /**

@@ -1,8 +1,6 @@
-/** Passwords, and the tokens that stand for them in kv's own protocols. */
+/** The tokens by which callers log in to kv's own protocols. Those that are hashes are in password_hash.ts. */
 
-import { binaryFromText } from "./bytes.ts";
 import type { Claims } from "./ports.ts";
-import { newSha256 } from "./sha256.ts";
 import { environment } from "./system.ts";
 
 /** Redis' name for the user of a client that names none. */
@@ -16,31 +14,6 @@ export const TOKEN_WORDS_MAX = 5;
 
 export function passwordOfEnvironment(): string | undefined {
   return environment("KV_REDIS_PASSWORD");
-}
-
-/** What stands for the password in kv's own protocols, where a token is one word of ASCII. */
-export function tokenOfPassword(password: string | undefined): string | undefined {
-  return password && tokenOfBinaryPassword(binaryFromText(password));
-}
-
-export function tokenOfBinaryPassword(password: string): string {
-  // Not its plain hash, which ACL LIST shows.
-  return hashOfPassword(`kv token ${password}`);
-}
-
-/** Returns the hash with which a server compares the token of this password, a binary string. */
-export function tokenHashOfPassword(password: string): string {
-  return hashOfPassword(tokenOfBinaryPassword(password));
-}
-
-/** Returns the SHA-256 in hex of a password, a binary string, as Redis stores it. */
-export function hashOfPassword(password: string): string {
-  return newSha256().update(password, "latin1").digest("hex");
-}
-
-/** Whether `given`, a binary string, is the password. It compares hashes, so that its timing reveals nothing. */
-export function isPassword(given: string, password: string): boolean {
-  return hashOfPassword(given) === hashOfPassword(binaryFromText(password));
 }
 
 /**

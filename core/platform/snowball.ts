@@ -6,7 +6,8 @@
 
 // An import as text does not run the package, but makes Deno fetch it, and `deno compile` embed it.
 import "multilingual-stemmer" with { type: "text" };
-import { requireSpareDescriptors } from "./descriptors.ts";
+import { reportUnloadable, requireSpareDescriptors } from "./descriptors.ts";
+import type { Trouble } from "./troubles.ts";
 
 /** The files that are loaded: their paths beside the package's entry point, and their names in a packed kv. */
 export const SNOWBALL_FILES = {
@@ -30,6 +31,8 @@ interface Binding {
 }
 
 let binding: Binding | undefined;
+/** What the failed loads have reported. A later one may succeed. */
+const failures = new Set<Trouble>();
 
 /** Returns where this process finds one of the files. */
 export function locationOf({ path, packedName }: SnowballFile): URL {
@@ -41,6 +44,17 @@ export function locationOf({ path, packedName }: SnowballFile): URL {
 
 function load(): Binding {
   requireSpareDescriptors();
+  try {
+    const loaded = readBinding();
+    for (const trouble of failures) trouble.resolve();
+    return loaded;
+  } catch (error) {
+    failures.add(reportUnloadable(error));
+    throw error;
+  }
+}
+
+function readBinding(): Binding {
   const url = locationOf(SNOWBALL_FILES.binding);
   const require = process.getBuiltinModule("node:module").createRequire(url);
   const loaded: Binding = require(process.getBuiltinModule("node:url").fileURLToPath(url));

@@ -5,6 +5,8 @@ import { loadModule, reportUnloadable, requireSpareDescriptors } from "./descrip
 import { KvError, messageOf } from "./errors.ts";
 import { type Heap, systemHeap } from "./memory/heap.ts";
 import type { Threads } from "./ports.ts";
+import { stderrLog, systemClock } from "./system.ts";
+import { Trouble } from "./troubles.ts";
 
 interface Shared {
   readonly inbox: MessagePort;
@@ -66,13 +68,18 @@ export const systemThreads: Threads = {
   },
 };
 
+const noThreads = new Trouble({ clock: systemClock, log: stderrLog("error", "server") }, "threads");
+
 /** Starts a worker thread. Throws KvError `unavailable` if the system has no room for one. */
 function newWorker(url: string, options: WorkerOptions): Worker {
   requireSpareDescriptors();
   try {
     requireAddressSpace();
-    return new (nodeThreads().Worker)(new URL(url), options);
+    const worker = new (nodeThreads().Worker)(new URL(url), options);
+    noThreads.resolve();
+    return worker;
   } catch (cause) {
+    noThreads.report(cause);
     const way = "Check its limits of memory and of threads, such as ulimit -u and TasksMax";
     throw new KvError("unavailable", `the server cannot start a thread: ${messageOf(cause)}. ${way}`, {}, {
       cause,

@@ -10,6 +10,7 @@ export interface TroubleType {
     | "disks"
     | "indexes"
     | "keys"
+    | "memory"
     | "replicas"
     | "servers"
     | "voters";
@@ -36,6 +37,8 @@ export interface TroubleType {
 const RETRIES_MS = 10_000;
 /** A wait is explained after this time. */
 const WAIT_MS = 5000;
+/** How long a fault is shown whose end kv cannot observe. */
+const REMEMBERED_MS = 600_000;
 const DAY_MS = 86_400_000;
 
 const CHECK_DISK = "check the free space and the free inodes of that disk, and the limit of open files";
@@ -124,6 +127,31 @@ export const TROUBLE_TYPES = {
       'remove the cause, or set save "" if nothing reads that file. kv itself has all writes, and keeps trying',
     graceMs: RETRIES_MS,
     quietMs: WAIT_MS,
+  },
+  "small-disk": {
+    kind: "disks",
+    weight: "note",
+    level: "warn",
+    what: "the disk is too small for maxmemory",
+    todo: "free some space, enlarge the volume, or lower maxmemory",
+    graceMs: 0,
+  },
+  "refused-slot": {
+    kind: "replicas",
+    weight: "degraded",
+    level: "warn",
+    what: "a follower keeps refusing a slot, so its replica does not catch up",
+    todo: "remove the cause at that follower. The owner asks it again within a minute",
+    graceMs: 0,
+    lapseMs: 9 * RETRIES_MS,
+  },
+  "spool-overrun": {
+    kind: "replicas",
+    weight: "note",
+    level: "warn",
+    what: "the writes during a snapshot did not fit in the spool, so further snapshots follow",
+    todo: "free some disk space, or raise spoolBytesMax",
+    graceMs: 0,
   },
   "quarantine": {
     kind: "replicas",
@@ -286,6 +314,36 @@ export const TROUBLE_TYPES = {
     what: "a part of kv cannot be loaded, so the commands that need it fail",
     todo: "restart this server, and keep cleaners away from the directory that this names",
     graceMs: 0,
+  },
+  "threads": {
+    kind: "servers",
+    weight: "note",
+    level: "error",
+    what: "a thread could not be started, so large commands fail",
+    todo: "check the server's limits of memory and of threads, such as ulimit -u and TasksMax",
+    graceMs: 0,
+    // Only the next large command shows whether it lasts.
+    lapseMs: REMEMBERED_MS,
+  },
+  "busy-memory": {
+    kind: "memory",
+    weight: "note",
+    level: "warn",
+    what: "commands and replies fill the memory budget, so large ones wait",
+    todo: "if that lasts, add memory (memoryBytesMax)",
+    graceMs: 12 * RETRIES_MS,
+    lapseMs: 6 * RETRIES_MS,
+    logPeriodMs: 6 * RETRIES_MS,
+  },
+  "refused-node": {
+    kind: "servers",
+    weight: "note",
+    level: "warn",
+    what: "a node was refused, and has stopped",
+    todo: "correct what this names, or stop starting that node",
+    graceMs: 0,
+    // A supervisor starts the node again within this time.
+    lapseMs: REMEMBERED_MS,
   },
   "maxmemory-directives": {
     kind: "servers",

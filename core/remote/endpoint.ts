@@ -1,5 +1,6 @@
 /** Where another database is, and how to log in. No error quotes a password. */
 
+import type { Window } from "../keyspace/serial/window.ts";
 import type { ServerProtocol } from "../rpc/protocols.ts";
 import type { Renames } from "../../proto/gen/kv/v1/redis.ts";
 
@@ -28,6 +29,8 @@ export interface SourceConf {
   /** Its `rename-command` directives. It writes a command under its new name. */
   readonly renames?: Renames | undefined;
   readonly bloomDefaults?: BloomDefaults | undefined;
+  /** The deduplication window of its streams, unless XCFGSET has set another. */
+  readonly streamWindow?: Window | undefined;
 }
 
 /** What a Redis gives to a new Bloom filter, as options of BF.INSERT. */

@@ -12,6 +12,7 @@ import type { SlotClocks } from "./slot_clocks.ts";
  */
 export class AppendedView implements WriteView {
   version = 0;
+  #db = 0;
   #key = "";
   #pending: PendingRecord | undefined;
   /** The row that the key's last uncommitted record writes, if that record has several effects. */
@@ -30,28 +31,29 @@ export class AppendedView implements WriteView {
    * @param pending the key's last uncommitted record
    * @param row what that record writes, if it has several effects
    */
-  of(key: string, pending: PendingRecord | undefined, row: Row | undefined): this {
+  of(db: number, key: string, pending: PendingRecord | undefined, row: Row | undefined): this {
+    this.#db = db;
     this.#key = key;
     this.#pending = pending;
     this.#row = row;
-    if (pending === undefined) this.version = this.engine.versionOf(this.slot, key);
+    if (pending === undefined) this.version = this.engine.versionOf(this.slot, key, db);
     else this.version = pending.exists || this.#row !== undefined ? pending.lsn : 0;
     return this;
   }
 
   get type(): RowType {
-    if (this.#pending === undefined) return this.engine.typeOf(this.slot, this.#key);
+    if (this.#pending === undefined) return this.engine.typeOf(this.slot, this.#key, this.#db);
     return this.#row?.type ?? RowType.String;
   }
 
   get expiresAtMs(): number {
     return this.#row?.expiresAtMs ?? this.#pending?.expiresAtMs ??
-      this.engine.expiresAtMsOf(this.slot, this.#key);
+      this.engine.expiresAtMsOf(this.slot, this.#key, this.#db);
   }
 
   value(): Uint8Array | undefined {
     const pending = this.#pending;
-    if (pending === undefined) return this.engine.read(this.slot, this.#key)?.value;
+    if (pending === undefined) return this.engine.read(this.slot, this.#key, this.#db)?.value;
     if (!pending.exists) return this.#row?.value;
     return known(this.engine.slot(this.slot).recordFrom(pending.lsn), "an uncommitted record").value;
   }

@@ -1,7 +1,9 @@
 /** The appended state of a slot at its owner: decides writes on it, turns them into records, and tracks them until they commit. */
 
+import { lockMarkOf } from "../keyspace/lock_marks.ts";
 import type { Decision } from "../keyspace/native/command.ts";
 import { type Effect, type Row, RowType, Space } from "../keyspace/rows.ts";
+import { attachment } from "../keyspace/session_rows.ts";
 import { known } from "../platform/assert.ts";
 import { KvError, quietly } from "../platform/errors.ts";
 import { isDatabase } from "../platform/spaces.ts";
@@ -112,12 +114,14 @@ export class Appender {
   write(request: WriteRequest, waiter: Waiter): void {
     const hash = requestHash(request);
     if (request.clientId !== "" && this.#retries.answer(request, hash, waiter)) return;
-    if (this.#hasFloors()) this.#sweepCollection(0, request.key);
-    const before = this.#lastOf(request.key);
+    const { db = 0, key } = request;
+    if (this.#hasFloors()) this.#sweepCollection(db, key);
+    const before = this.#lastOf(db, key);
     const view = this.#view;
     const { version } = view;
     let decision: Decision;
     try {
+      if (request.session !== undefined && !this.isSessionLive(request.session)) throw sessionEnded();
       decision = request.command.run(view, request);
       const fault = valueFault(decision.value, request.valueBytesMax);
       if (fault !== undefined) throw fault;
@@ -227,6 +231,11 @@ export class Appender {
     };
   }
 
+  /** Returns an LSN at or after the row's last change in the appended state. It reads no file. */
+  changedLsn(space: number, key: string): number {
+    return this.pending.lastOfRow(space, key)?.lsn ?? this.#engine.changedLsn(this.owner.slot, space, key);
+  }
+
   /** Returns a row's appended state like {@link row}, but does not read the value of a committed string. */
   head(space: number, key: string): AppendedRow {
     const isCommitted = this.pending.lastOfRow(space, key) === undefined;
@@ -236,13 +245,19 @@ export class Appender {
     return { row, changedLsn: info.version, pendingLsn: 0, unreadBytes: info.valueBytes };
   }
 
+  /** Whether the session has a row in this slot that is not due, and so may be renewed and take keys. */
+  isSessionLive(id: string): boolean {
+    const { row } = this.head(Space.Sessions, id);
+    return row !== undefined && !this.#hasExpired(row.expiresAtMs);
+  }
+
   /**
    * Deletes the row if it has expired, and notifies the waiter when its state has committed. Until then no client may learn
    * that it is gone: the next owner could still return it.
    */
   expire(space: number, key: string, waiter: CommitWaiter): void {
     // A single-key record uses the empty key to mean "no key", so the empty key takes the general path.
-    if (space === 0 && key !== "") this.#lastOf(key);
+    if (space === 0 && key !== "") this.#lastOf(0, key);
     else if (this.#hasExpired(this.row(space, key).row?.expiresAtMs ?? 0)) this.#expireRow(space, key);
     const last = this.pending.lastOfRow(space, key);
     if (last === undefined) waiter.done();
@@ -286,11 +301,11 @@ export class Appender {
    * Returns the key's last uncommitted record, and makes `#view` show the key's appended state. An expired value is
    * deleted first.
    */
-  #lastOf(key: string): PendingRecord | undefined {
-    const last = this.#pointView(key);
+  #lastOf(db: number, key: string): PendingRecord | undefined {
+    const last = this.#pointView(db, key);
     const view = this.#view;
     if (!this.#hasExpired(view.expiresAtMs)) return last;
-    if (view.type !== RowType.String) this.#expireRow(0, key);
+    if (db !== 0 || view.type !== RowType.String) this.#expireRow(db, key);
     else {
       const record = {
         ...this.#head(RecordKind.Delete),
@@ -301,12 +316,12 @@ export class Appender {
       this.#engine.append(record);
       this.pending.add(record, record.lsn, undefined, undefined);
     }
-    return this.#pointView(key);
+    return this.#pointView(db, key);
   }
 
-  #pointView(key: string): PendingRecord | undefined {
-    const last = this.pending.lastOfRow(0, key);
-    this.#view.of(key, last, this.pending.effectOf(last, 0, key)?.row);
+  #pointView(db: number, key: string): PendingRecord | undefined {
+    const last = this.pending.lastOfRow(db, key);
+    this.#view.of(db, key, last, this.pending.effectOf(last, db, key)?.row);
     return last;
   }
 
@@ -337,14 +352,17 @@ export class Appender {
    * write.
    */
   #append(request: WriteRequest, hash: number, decision: Decision, version: number, waiter: Waiter): void {
-    const { effect, value, expiresAtMs, outcome, reply } = decision;
+    const { effect, outcome, reply } = decision;
     try {
+      const { db = 0, session } = request;
       const mark = this.#lockMark(request, decision);
-      if (effect !== "none" && (this.#view.type !== RowType.String || mark !== undefined)) {
-        const row = effect === "store" ? { type: RowType.String, value, expiresAtMs } : undefined;
-        const effects = this.#replacing({ space: 0, key: request.key, row, expired: false });
+      const hasOtherRows = mark !== undefined || session !== undefined;
+      // A plain record can only change one string of database 0.
+      if (effect !== "none" && (db !== 0 || this.#view.type !== RowType.String || hasOtherRows)) {
+        const effects = this.#effectsOf(db, request.key, decision);
         if (mark !== undefined) effects.push(mark);
-        const lsn = this.appendEffects(() => effects, row === undefined, {
+        if (session !== undefined) effects.push(...attachment(session, db, request.key));
+        const lsn = this.appendEffects(() => effects, effect === "delete", {
           identity: request,
           requestHash: hash,
           outcome,
@@ -365,12 +383,24 @@ export class Appender {
     }
   }
 
+  /** Returns what a decision does to the key that `#view` shows, and to the rows that depend on it. */
+  #effectsOf(space: number, key: string, { effect, value, expiresAtMs }: Decision): Effect[] {
+    if (effect === "retime") {
+      const row = { type: this.#view.type, value: known(this.#view.value(), "a retimed row"), expiresAtMs };
+      return [{ space, key, row, expired: false }];
+    }
+    const row = effect === "store" ? { type: RowType.String, value, expiresAtMs } : undefined;
+    return this.#replacing({ space, key, row, expired: false });
+  }
+
   /**
    * Returns the effect that stores or deletes the row which marks a key as a lock, if the write needs one. If the lock
    * is never released, that row expires at the same time as the lock.
    */
-  #lockMark({ key, isLock }: WriteRequest, { effect, expiresAtMs }: Decision): Effect | undefined {
-    if (effect === "store" && isLock) {
+  #lockMark(request: WriteRequest, { effect, expiresAtMs }: Decision): Effect | undefined {
+    if (effect !== "delete" && !request.isLock) return undefined;
+    const key = lockMarkOf(request.db ?? 0, request.key);
+    if (effect === "store") {
       return {
         space: Space.Locks,
         key,
@@ -426,4 +456,8 @@ export class Appender {
     record.requestHash = stamp.requestHash;
     return record;
   }
+}
+
+function sessionEnded(): KvError {
+  return new KvError("refused", "the session has expired or was closed: open another one. Nothing was done");
 }

@@ -4,7 +4,7 @@ import type { Config } from "../platform/config.ts";
 import type { Clock } from "../platform/ports.ts";
 import { Silences, type Wait } from "../platform/silences.ts";
 import { AUTO_WAIT_FOR_COPIES_MS } from "../platform/timing.ts";
-import { isDrained } from "../ring/departures.ts";
+import { isDrained, vanishedCountOf } from "../ring/departures.ts";
 import { replicaCountOf, REPLICAS_TO_SPARE_ONE } from "../ring/node_count.ts";
 import {
   isAheadOf,
@@ -102,8 +102,8 @@ export class Election {
 
   /**
    * Whether the election would be unclean, the slot has three or more replicas, and those that have shown their logs are
-   * not more than those that are missing. The owner counts as one. A follower without a usable log, such as a new node,
-   * counts for neither side: it has nothing to show, and nothing to wait for.
+   * not more than those that are missing. The owner counts as one. A follower without a usable log shows nothing.
+   * If a node has vanished, such a follower may have taken its place, and that replica counts as missing.
    */
   get lacksMajority(): boolean {
     const ring = this.#ring;
@@ -117,7 +117,9 @@ export class Election {
     const answered = followers.filter(({ hasReported }) => hasReported);
     // The placement moves replicas off silent nodes. Their successors do not stand for members of the in-sync set.
     const silentMembers = members.filter(({ hasReported }) => !hasReported);
-    const missing = Math.max(silentMembers.length, replicas - 1 - answered.length);
+    const empty = answered.filter(({ hasLog, counts }) => !hasLog && !counts).length;
+    const replaced = empty === 0 ? 0 : Math.min(empty, vanishedCountOf(ring));
+    const missing = Math.max(silentMembers.length, replicas - 1 - answered.length + replaced);
     return 1 + answered.filter(({ hasLog }) => hasLog).length <= missing;
   }
 

@@ -14,11 +14,12 @@ import { Bypass } from "./bypass.ts";
 import type { IndexBuilds } from "./index_builds.ts";
 import { RecentDurations } from "../platform/recent_durations.ts";
 import type { Ownership } from "./ownership.ts";
-import { type Owner, type Progress, STUCK_REFUSALS } from "./progress.ts";
+import { FollowerTroubles } from "./follower_troubles.ts";
+import type { Owner, Progress } from "./progress.ts";
 import { grantReads } from "./read_grants.ts";
 import { type Beginning, SnapshotSender, type TransferBudget } from "./snapshot_sender.ts";
 import { hasBriefHeartbeats } from "../ring/features.ts";
-import type { NodeRef } from "../ring/ring.ts";
+import { isSick, type NodeRef, unfitnessOf } from "../ring/ring.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import type { Engine } from "../storage/engine.ts";
 import { type EncodedRecord, joined } from "../storage/log/record.ts";
@@ -52,7 +53,7 @@ export const NOTHING: ReplicateBatch = {
 };
 
 /** A batch is sent when it reaches this size. */
-const BATCH_BYTES = 256 << 10;
+export const BATCH_BYTES = 256 << 10;
 /**
  * A shared buffer for the records of a batch. Reuse is safe, because a stream to another node encodes a message before
  * `send` returns.
@@ -61,7 +62,7 @@ const scratch = new Uint8Array(4 * BATCH_BYTES);
 /** The limit on unacknowledged bytes, so that a slow follower does not fill the memory. */
 export const WINDOW_BYTES = 4 << 20;
 /** From this many unacknowledged bytes on, a heartbeat may have to queue behind them, and also takes the bypass. */
-const BACKLOG_BYTES = 32 << 10;
+export const BACKLOG_BYTES = 32 << 10;
 /**
  * The number of slots whose commit positions one batch carries. It is small, so that under load the follower applies
  * several records per slot at once. A batch carries more if over `UNREPORTED_SLOTS_MAX` slots wait, since the next
@@ -148,6 +149,7 @@ export class Link implements Incoming<ReplicateReply> {
   /** The follower's replicas that have yet to hear of their slot's latest commit, the longest waiting first. */
   readonly #unreported = new Set<Progress>();
   readonly #snapshots: SnapshotSender;
+  readonly #troubles: FollowerTroubles;
   readonly #bypass: Bypass;
   readonly #brief: BriefHeartbeats;
   #outgoing: Outgoing<ReplicateBatch> | undefined;
@@ -178,6 +180,10 @@ export class Link implements Incoming<ReplicateReply> {
     this.#snapshots = new SnapshotSender(parts.engine, parts.clock, parts.budget, {
       send: (progress, records, begin, end) => this.#sendPart(progress, records, begin, end),
       unreadable: (progress) => progress.restart(parts.clock.monotonicMs() + UNREADABLE_MS),
+    });
+    this.#troubles = new FollowerTroubles(parts, address, () => {
+      const { ring } = parts.ownership;
+      return ring !== undefined && isSick({ unfit: unfitnessOf(ring, to) });
     });
     this.#bypass = new Bypass(parts.transport, address, { ...NOTHING, from: parts.self, to });
     this.#brief = new BriefHeartbeats(parts, this.#slots);
@@ -234,6 +240,7 @@ export class Link implements Incoming<ReplicateReply> {
     const progress = this.#slots.get(slot);
     if (progress === undefined) return;
     this.#slots.delete(slot);
+    this.#troubles.forget(progress);
     this.#restart(progress);
   }
 
@@ -474,6 +481,7 @@ export class Link implements Incoming<ReplicateReply> {
       owner.confirmedBy(progress, heartbeat.asks[i]!);
       if (digest?.slot === slot) this.parts.compared(progress, digest);
     }
+    this.#troubles.review();
     if (reply.readRequest !== undefined) this.#heardReads(reply.readRequest);
     if (stopping) this.parts.wake();
     if (reply.wallMs !== undefined) this.#heardWallClock(reply.wallMs);
@@ -516,7 +524,7 @@ export class Link implements Incoming<ReplicateReply> {
     const way = progress.catchUp(position, clock.monotonicMs());
     if (way.kind !== "snapshot") this.#snapshots.drop(progress);
     else if (this.#snapshots.resume(progress, way.since, position.partial)) return;
-    else if (wasInstalled && way.since > 0) this.#warnOfOverrun(slot);
+    else if (wasInstalled && way.since > 0) this.#troubles.overrun(progress);
     if (way.kind === "unusable" || way.kind === "ahead") return wake();
     if (way.kind === "snapshot") {
       // A starting owner may not know yet how far its slot was committed, so its snapshot could be too old.
@@ -531,12 +539,6 @@ export class Link implements Incoming<ReplicateReply> {
     wake();
   }
 
-  #warnOfOverrun(slot: number): void {
-    const message = "the writes during a snapshot did not fit in the spool, so another snapshot follows; " +
-      "free some disk space, or raise spoolBytesMax";
-    this.parts.log("warn", message, { slot, to: this.address });
-  }
-
   #refused(slot: number, epoch: number, reason: string): void {
     const progress = this.#slots.get(slot);
     if (progress === undefined) return;
@@ -544,8 +546,8 @@ export class Link implements Incoming<ReplicateReply> {
     // Whatever was in flight after a refusal is refused too.
     if (progress.phase === "unknown") return void ownership.heard(slot, epoch);
     const askAgainMs = Math.min(ASK_AGAIN_MS_MAX, ASK_AGAIN_MS * 2 ** progress.refusals++);
-    const level = progress.refusals === STUCK_REFUSALS ? "warn" : "debug";
-    log(level, "a follower refused a slot", { slot, to: this.address, reason });
+    this.#troubles.refused(progress, reason);
+    log("debug", "a follower refused a slot", { slot, to: this.address, reason });
     progress.refused(clock.monotonicMs());
     this.#restart(progress, clock.monotonicMs() + askAgainMs);
     ownership.heard(slot, epoch);

@@ -117,7 +117,7 @@ const DOWN_MS = 200;
  */
 const NEEDED_MEMBER_MS = 3000;
 /**
- * When a follower has refused a slot's records this many times in a row, a warning is logged. If it is not in sync, it
+ * When a follower has refused a slot's records this many times in a row, that is a trouble. If it is not in sync, it
  * then gets a snapshot instead of the log.
  */
 export const STUCK_REFUSALS = 8;

@@ -298,9 +298,9 @@ export class SlotOwner implements Owner {
    * The committed entry, for a read that has passed {@link confirm}. Throws `unavailable` while the slot is not served,
    * and `damaged` if the entry is corrupt.
    */
-  read(key: string): Entry | undefined {
+  read(key: string, db = 0): Entry | undefined {
     if (this.#state !== "serving") throw this.#unavailable();
-    return this.#engine.read(this.slot, key);
+    return this.#engine.read(this.slot, key, db);
   }
 
   /** Throws `unavailable` unless the owner {@link canServe}. */

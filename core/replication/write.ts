@@ -19,6 +19,8 @@ export const NO_IDENTITY: WriteIdentity = { clientId: "", sequence: 0, lowestUnf
 
 export interface WriteRequest extends WriteArguments, WriteIdentity {
   readonly command: WriteCommand;
+  /** The key's database. Default: 0. */
+  readonly db?: number;
   /** The key, as a binary string. */
   readonly key: string;
   readonly hash: number;
@@ -26,6 +28,8 @@ export interface WriteRequest extends WriteArguments, WriteIdentity {
   readonly valueBytesMax?: number;
   /** Whether the write takes or renews a lock. See `Space.Locks`. */
   readonly isLock?: boolean;
+  /** The ID of the session to which a put attaches its key, as a binary string. */
+  readonly session?: string | undefined;
 }
 
 /** Why the value cannot be stored; undefined if it can. */
@@ -45,10 +49,12 @@ export interface Waiter {
  * Returns the hash that tells a retry from another write under the same ID, or 0 for a write without an ID. It is
  * stored with the result, so it must never change for a released command.
  */
-export function requestHash({ command, hash, value, condition, clientId, ttlMs }: WriteRequest): number {
+export function requestHash(
+  { command, db = 0, hash, value, condition, clientId, ttlMs }: WriteRequest,
+): number {
   if (clientId === "") return 0;
   const required = condition === undefined ? 0 : "absent" in condition ? 1 : 2 + condition.version;
-  const content = crc32(value, hash);
+  const content = crc32(value, db === 0 ? hash : mix(hash, db));
   const { hashTag, code } = command;
   const request = hashTag === undefined
     ? mix(mix(content, code), required)

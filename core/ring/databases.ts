@@ -3,6 +3,7 @@
  * highest number that any node asks for, and never lowers it, which would hide keys.
  */
 
+import { KvError } from "../platform/errors.ts";
 import { DATABASES_MAX, LOW_DATABASES } from "../platform/spaces.ts";
 import type { Ring } from "./ring.ts";
 
@@ -20,6 +21,12 @@ export function databasesFor(directive: number): number {
 export function withDatabases(ring: Ring, wanted: number): Ring | undefined {
   if (wanted <= databasesOf(ring)) return undefined;
   return { ...ring, databases: wanted };
+}
+
+/** Returns the error for a native call in a database that the cluster lacks, or undefined if it has that database. */
+export function databaseFault(ring: Pick<Ring, "databases"> | undefined, db: number): KvError | undefined {
+  const databases = databasesOf(ring);
+  return db < databases ? undefined : new KvError("invalid", lacksDatabaseText(databases, db));
 }
 
 /** Explains that a cluster with this many databases lacks the database `db`. */

@@ -1,6 +1,6 @@
 /** The ring's record of the members that are drained or given up, and the rule for who may leave. */
 
-import { minInSyncOf, withoutOneNode } from "./node_count.ts";
+import { minInSyncOf, stayingMembersOf, withoutOneNode } from "./node_count.ts";
 import { withoutMember } from "./placement.ts";
 import { type Departure, membersOf, type NodeRef, type Ring, type RingMember } from "./ring.ts";
 import type { Config } from "../platform/config.ts";
@@ -16,6 +16,21 @@ export function isDrained({ departed = [] }: Ring, id: string): boolean {
 /** Whether the node was drained, and the cluster no longer needs its data. It cannot join while that is recorded. */
 export function hasLeft(ring: Ring, id: string): boolean {
   return isDrained(ring, id) && !membersOf(ring).some(({ ref }) => ref.id === id);
+}
+
+/**
+ * The number of nodes that have gone without a drain, so that nobody has looked at their replicas. They are those that
+ * the master has given up, and those that it still lists beside their replacements.
+ */
+export function vanishedCountOf(ring: Ring): number {
+  const staying = stayingMembersOf(ring);
+  const known = new Set([
+    ...membersOf(ring).map(({ ref }) => ref.id),
+    ...(ring.departed ?? []).map(({ id }) => id),
+  ]);
+  for (const { ref } of staying) known.delete(ref.id);
+  const givenUp = [...known].filter((id) => !isDrained(ring, id)).length;
+  return givenUp + Math.max(0, staying.length - (ring.peakNodes ?? Infinity));
 }
 
 export function departureOf({ ref, address }: RingMember, isDrained: boolean): Departure {

@@ -38,12 +38,22 @@ export function hasPlaceholders({ level }: { readonly level: number }): boolean 
   return level >= 10;
 }
 
+/** Whether native operations and lists may name a database. A server of 0.9 would use database 0. */
+export function hasNativeDatabases({ level }: { readonly level: number }): boolean {
+  return level >= 10;
+}
+
+/** Whether a client may open a session. A server of 0.9 would delete an expired session's row, and leave its keys. */
+export function hasSessions({ level }: { readonly level: number }): boolean {
+  return level >= 10;
+}
+
 /** Whether the FILTER of a new search index follows Redis. A server of 0.9 could not read such a definition. */
 export function hasStrictFilters({ level }: { readonly level: number }): boolean {
   return level >= 10;
 }
 
-/** Whether the native client may list in reverse, set or keep a TTL, and resume a watch. A server of 0.9 would list forwards. */
+/** Whether the native client may list in reverse, set or keep a TTL, resume a watch, and run `kv call`. A server of 0.9 would list forwards. */
 export function hasCoordination({ level }: { readonly level: number }): boolean {
   return level >= 10;
 }

@@ -374,7 +374,7 @@ export function isStraggler({ unfit }: Pick<RingMember, "unfit">): boolean {
 }
 
 /** Whether the member is unfit because it is slow or full. Writes go on without it where they can. */
-export function isSick(member: RingMember): boolean {
+export function isSick(member: Pick<RingMember, "unfit">): boolean {
   return isStraggler(member) || member.unfit === "full-disk" || member.unfit === "full-memory";
 }
 

@@ -57,18 +57,19 @@ export interface Stall {
  * Whether the writes of a closed connection keep their place, ahead of later writes to their keys.
  *
  * - `kept`: the owners hold later writes back, or are being asked to.
- * - `none`: nothing holds them back, or an owner does not say whether it does.
- * - `lost`: an owner has refused or failed, so later writes may have run; or one is known to have started.
+ * - `none`: no owner is known to hold them back, or the place is given up at the first of them.
+ * - `lost`: an owner has refused, failed or given way, so later writes may have run.
  */
 export type PlaceState = "kept" | "none" | "lost";
 
 /** The commands that a closed connection has received, and has not passed to its lane. */
 export interface Unstarted {
-  readonly calls: readonly Args[];
+  /** They are undefined if they cannot be read ahead. */
+  readonly calls: readonly Args[] | undefined;
   /** The database in which the first of them runs. */
   readonly db: number;
-  /** Whether a further command runs in the front end, and may still bring a unit. */
-  readonly isPreparing: boolean;
+  /** Whether the front end is overloaded, so that clients which wait must not queue behind those that have gone. */
+  readonly isOverloaded: boolean;
 }
 
 /** Commands whose client gets no result: a single one, an EXEC, or those of a bundle. */
@@ -239,8 +240,6 @@ export interface Lane {
   /** Has the owners keep the place of the lane's writes and of these, since the client has closed. Call it once at most. */
   keepPlace(unstarted: Unstarted): void;
   readonly place: PlaceState;
-  /** Yields the lane's writes that wait to be sent, for the first time or again. */
-  unsentWrites(): Iterable<RedisUnit>;
   /** Fails all units but the writes in flight, which get no further attempt. A blocking command is left to `interrupt`. */
   abandon(): void;
   /**

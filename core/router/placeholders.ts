@@ -18,13 +18,18 @@ import type { Response, Upstream } from "./upstream.ts";
 import type { Upstreams } from "./upstreams.ts";
 import type { PlaceholderRequest, RedisUnit } from "../../proto/gen/kv/v1/redis.ts";
 
-/** The limits of what one connection may pin. With more keys or slots, its writes keep no place. */
-const KEYS_MAX = 10_000;
+/** The limits of what one connection pins by name. With more keys, its placeholders are wide. */
+const KEYS_MAX = 50_000;
 const KEY_BYTES_MAX = 1 << 20;
-const SLOTS_MAX = 64;
 const RENEWAL_MS = 250;
-/** An owner that has not replied for this long may be gone, and so the place counts as not kept meanwhile. */
-const SILENCE_MS_MAX = 1000;
+/** The place is lost if a first request has found no owner within this many renewals. */
+const UNSENT_RENEWALS_MAX = 4;
+/**
+ * It is also lost if one of several owners has let this many renewals pass without a reply. Its placeholder is about to
+ * lapse, which the other slots would not notice. A single owner may take any time, since it runs no unit whose
+ * placeholder is lost. Renewals are counted, so that a stall of this process does not count against an owner.
+ */
+const SILENT_RENEWALS_MAX = 10;
 /** An upper bound on the encoded size of a request, and of each of its keys beside the name. */
 const FIELDS_BYTES = 48;
 
@@ -46,8 +51,9 @@ interface SlotPlace {
   upstream: Upstream | undefined;
   /** The placeholder's age, or undefined before the owner's first reply. */
   age: number | undefined;
-  /** Since when the owner has owed a reply, if it does. At most one request is in flight. */
-  owedSinceMs: number | undefined;
+  /** The number of the renewal at which the owner has last replied, or at which the place was added. */
+  heardAt: number;
+  /** At most one request is in flight. */
   isInFlight: boolean;
 }
 
@@ -62,7 +68,13 @@ export class Placeholders {
   #unplaced: RowName[] = [];
   /** Whether the connection may still pass further writes to the lane. */
   readonly #expectsMore: boolean;
-  readonly #beganMs: number;
+  /** Whether the lane may write keys that are not known, so that each slot pins all its keys. */
+  #isWide = false;
+  /** Whether the placeholders end as soon as they hold up another write. */
+  readonly #givesWay: boolean;
+  /** Whether a write was sent to a slot that has no placeholder, and so cannot see the loss of one. */
+  #hasStrayed = false;
+  #renewals = 0;
   readonly #cancelRenewals: Cancel;
 
   constructor(
@@ -71,41 +83,50 @@ export class Placeholders {
     private readonly clock: Clock,
     unstarted: Unstarted,
   ) {
-    this.#beganMs = clock.monotonicMs();
     this.#cancelRenewals = clock.every(RENEWAL_MS, () => this.#renew());
-    this.#expectsMore = unstarted.isPreparing ||
-      unstarted.calls.some(([name]) => commandNamed(name)?.flags.includes("readonly") === false);
-    for (const { content } of this.#writes()) this.#add(content);
-    this.#add(unstarted);
+    const { calls, db, isOverloaded } = unstarted;
+    this.#expectsMore =
+      calls?.every(([name]) => commandNamed(name)?.flags.includes("readonly") ?? true) !== true;
+    const writes = this.#writes();
+    this.#isWide = calls === undefined || !writes.every(({ content }) => this.#add(content)) ||
+      !this.#add({ calls, db });
+    // A wide placeholder behind a large command would make all writes of the cluster wait for that.
+    this.#givesWay = isOverloaded || (this.#isWide && writes.some(({ isBehindLong }) => isBehindLong));
+    if (this.#isWide) this.#unplaced = [];
     this.#sendKeys();
   }
 
   get state(): PlaceState {
     if (this.#state !== "kept") return this.#state;
-    const overdueMs = this.clock.monotonicMs() - SILENCE_MS_MAX;
-    const isSilent = (this.#unplaced.length > 0 && this.#beganMs <= overdueMs) ||
-      this.#places.values().some(({ owedSinceMs = Infinity }) => owedSinceMs <= overdueMs);
-    return isSilent || this.#keys.size === 0 ? "none" : "kept";
+    return this.#givesWay || this.#places.size === 0 ? "none" : "kept";
   }
 
   /** Whether the lane's units must wait, since they would be younger than a placeholder whose age is not known yet. */
   get isPending(): boolean {
-    return this.#unplaced.length > 0 || this.#places.values().some(({ age }) => age === undefined);
+    return this.#lacksRing || this.#places.values().some(({ age }) => age === undefined);
+  }
+
+  get #lacksRing(): boolean {
+    return this.#unplaced.length > 0 || (this.#state === "kept" && this.#isWide && this.#places.size === 0);
   }
 
   /** Pins the keys of a write that has come after the close, unless they are pinned already. */
   cover({ content }: PendingUnit): void {
-    this.#add(content);
-    this.#sendKeys();
+    if (this.#isWide || this.#state !== "kept") return;
+    if (this.#add(content)) this.#sendKeys();
+    else this.end("lost");
   }
 
-  /** Makes a write's attempt at this slot old enough to pass the lane's own pins, and ties it to their placeholder. */
+  /** Makes an attempt at this slot old enough to pass the lane's own pins, and ties a write to their placeholder. */
   mark(attempt: RedisUnit, unit: PendingUnit, slot: number): void {
-    if (!unit.writes || unit.patience !== "limited") return;
+    if (this.#state !== "kept" || unit.patience !== "limited") return;
     for (const { age = Infinity } of this.#places.values()) {
       attempt.age = Math.min(attempt.age || Infinity, age);
     }
+    if (!unit.writes) return;
+    attempt.isLeftBehind = (unit.isScripted && !this.#isWide) || undefined;
     const place = this.#places.get(slot);
+    this.#hasStrayed ||= place === undefined;
     if (place === undefined) return;
     attempt.hasPlaceholder = true;
     const isLast = this.lane.order === "strict" && !this.#expectsMore &&
@@ -126,7 +147,11 @@ export class Placeholders {
     }
     this.#places.clear();
     this.#unplaced = [];
-    this.lane.wake();
+    this.#wake();
+  }
+
+  #wake(): void {
+    if (this.lane.units.length > 0) this.lane.wake();
   }
 
   #writes(): PendingUnit[] {
@@ -142,16 +167,16 @@ export class Placeholders {
     return writes.length === 1 && !this.#expectsMore ? writes[0]!.age : 0;
   }
 
-  #add(unit: Pick<RedisUnit, "calls" | "db">): void {
-    if (this.#state !== "kept") return;
+  /** Adds the keys that the unit's writes declare. Returns false if those are too many, or do not tell what it writes. */
+  #add(unit: Pick<RedisUnit, "calls" | "db">): boolean {
     const keys = keysToPin(unit);
-    if (keys === undefined) return this.end("none");
-    for (const key of keys) {
+    for (const key of keys ?? []) {
       if (this.#keys.has(key)) continue;
       this.#keyBytes += key.length;
-      if (this.#keys.add(key).size > KEYS_MAX || this.#keyBytes > KEY_BYTES_MAX) return this.end("none");
+      if (this.#keys.add(key).size > KEYS_MAX || this.#keyBytes > KEY_BYTES_MAX) return false;
       this.#unplaced.push(key);
     }
+    return keys !== undefined;
   }
 
   readonly #sendKeys = (): void => {
@@ -162,14 +187,16 @@ export class Placeholders {
     for (const key of this.#unplaced.splice(0)) {
       this.#placeAt(upstreams.slotOf(keyOfName(key))!).unsent.push(key);
     }
-    if (this.#places.size > SLOTS_MAX) return this.end("none");
-    for (const place of this.#places.values()) if (place.unsent.length > 0) this.#send(place);
-    this.lane.wake();
+    for (let slot = 0; this.#isWide && slot < upstreams.slotCount; slot++) this.#placeAt(slot);
+    for (const place of this.#places.values()) {
+      if (place.unsent.length > 0 || place.upstream === undefined) this.#send(place);
+    }
+    this.#wake();
   };
 
   #placeAt(slot: number): SlotPlace {
     const place = this.#places.get(slot) ??
-      { slot, unsent: [], upstream: undefined, age: undefined, owedSinceMs: undefined, isInFlight: false };
+      { slot, unsent: [], upstream: undefined, age: undefined, heardAt: this.#renewals, isInFlight: false };
     this.#places.set(slot, place);
     return place;
   }
@@ -178,7 +205,17 @@ export class Placeholders {
     const isNeeded = this.#expectsMore || this.lane.units.some(isUnfinishedWrite);
     // A client that lets its replies pile up has only half-closed, and could keep the keys for ever.
     if (!isNeeded || this.lane.listener?.waitsForReader) return this.end("none");
+    this.#renewals++;
+    if (this.#isOverdue) return this.end("lost");
     for (const place of this.#places.values()) this.#send(place);
+  }
+
+  get #isOverdue(): boolean {
+    if (this.#lacksRing) return this.#renewals >= UNSENT_RENEWALS_MAX;
+    const silentMax = this.#places.size > 1 || this.#hasStrayed ? SILENT_RENEWALS_MAX : Infinity;
+    return this.#places.values().some(({ upstream, heardAt }) =>
+      this.#renewals - heardAt >= (upstream === undefined ? UNSENT_RENEWALS_MAX : silentMax)
+    );
   }
 
   #send(place: SlotPlace): void {
@@ -186,7 +223,6 @@ export class Placeholders {
     const { slot } = place;
     const nowMs = this.clock.monotonicMs();
     const isRenewal = place.upstream !== undefined;
-    place.owedSinceMs ??= nowMs;
     const upstream = place.upstream ??= this.upstreams.ready(slot, this.#sendKeys);
     if (upstream === undefined) return;
     if (upstream !== this.upstreams.ownerOf(slot) || !upstream.isOpen) return this.end("lost");
@@ -221,6 +257,8 @@ export class Placeholders {
       isRenewal: false,
       areAllSent: false,
       isOver: false,
+      isWide: this.#isWide,
+      givesWay: this.#givesWay,
     };
   }
 
@@ -229,10 +267,10 @@ export class Placeholders {
     if (response instanceof KvError || response.$case !== "placeholderAge") return this.end("lost");
     if (response.placeholderAge === 0) return this.end("none");
     place.age = response.placeholderAge;
-    place.owedSinceMs = undefined;
+    place.heardAt = this.#renewals;
     place.isInFlight = false;
     if (place.unsent.length > 0) this.#send(place);
-    this.lane.wake();
+    this.#wake();
   }
 }
 

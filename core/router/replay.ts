@@ -6,6 +6,8 @@ import { usedBytesOf } from "./maxmemory.ts";
 import type { Client } from "../client/api.ts";
 import type { JsonDialect } from "../keyspace/json/dialect.ts";
 import type { Args } from "../keyspace/protocol/args.ts";
+import { TYPE_DEFAULTS } from "../keyspace/redis/type_defaults.ts";
+import type { Window } from "../keyspace/serial/window.ts";
 import { newUnit } from "../keyspace/redis/unit.ts";
 import { CommandError } from "../keyspace/protocol/reply.ts";
 import { readBinary } from "../platform/bytes.ts";
@@ -14,7 +16,7 @@ import type { World } from "../platform/ports.ts";
 import { recordsFollowing } from "../ring/features.ts";
 import { OTHER_WRITER } from "../ring/following.ts";
 import type { SetFollowingRequest } from "../../proto/gen/kv/v1/admin.ts";
-import type { Completion, Replay } from "../../proto/gen/kv/v1/redis.ts";
+import type { Completion, RedisUnit, Replay } from "../../proto/gen/kv/v1/redis.ts";
 import type { Following } from "../../proto/gen/kv/v1/ring.ts";
 
 /** How long the master and the owners may take for a change of the ring. */
@@ -48,6 +50,8 @@ export interface LinkCheckpoint {
   readonly source?: string;
   /** The JSON module of that Redis, if it is known. */
   readonly jsonDialect?: JsonDialect | undefined;
+  /** The deduplication window that its parameters give to streams, if it is known. */
+  readonly streamWindow?: Window | undefined;
   /** Whether the old keys are being replaced by a snapshot, so that the data are incomplete. */
   readonly isPartial?: boolean;
   /** The state of the link, as ROLE names it, or `stopped` after a fault that a retry would meet again. */
@@ -228,7 +232,7 @@ export class Replayer {
     if (isPartial !== this.#isPartial && recordsFollowing(await this.parts.client.ring())) {
       await this.#renewWriter(isPartial);
     }
-    return await this.#swap(JSON.stringify(next).replaceAll(/[^ -~]/g, "?"), db, calls, next.jsonDialect);
+    return await this.#swap(JSON.stringify(next).replaceAll(/[^ -~]/g, "?"), db, calls, next);
   }
 
   /**
@@ -236,7 +240,7 @@ export class Replayer {
    * stream has been applied). Resolves with warnings, as {@link commit} does.
    */
   write(db: number, calls: readonly Args[]): Promise<string[]> {
-    return this.#run({}, db, calls);
+    return this.#run({}, newUnit(calls, db));
   }
 
   /** Ends the following of the Redis, and resolves when all owners take the writes of clients again. */
@@ -251,17 +255,20 @@ export class Replayer {
     checkpoint: string,
     db: number,
     calls: readonly Args[],
-    jsonDialect?: JsonDialect,
+    { jsonDialect, streamWindow }: LinkCheckpoint = {},
   ): Promise<string[]> {
-    const warnings = await this.#run({ expected: this.#stored, checkpoint, jsonDialect }, db, calls);
+    const typeDefaults = streamWindow &&
+      { ...TYPE_DEFAULTS, idmpSeconds: streamWindow.seconds, idmpCount: streamWindow.count };
+    const unit = { ...newUnit(calls, db), typeDefaults };
+    const warnings = await this.#run({ expected: this.#stored, checkpoint, jsonDialect }, unit);
     this.#stored = checkpoint;
     return warnings;
   }
 
-  async #run(replay: Omit<Replay, "writer">, db: number, calls: readonly Args[]): Promise<string[]> {
+  async #run(replay: Omit<Replay, "writer">, unit: RedisUnit): Promise<string[]> {
     try {
-      const { replies } = await run(this.parts.backend, { ...replay, writer: this.#writer }, db, calls);
-      return calls.length === 0 ? [] : replies.map((reply) => String(valueOf(readBinary(reply))));
+      const { replies } = await run(this.parts.backend, { ...replay, writer: this.#writer }, unit);
+      return unit.calls.length === 0 ? [] : replies.map((reply) => String(valueOf(readBinary(reply))));
     } catch (error) {
       if (error instanceof Fenced || isOutage(error)) this.isSettled = false;
       throw error;
@@ -337,13 +344,13 @@ export function isOutage(error: unknown): boolean {
 }
 
 async function storedText(backend: Backend): Promise<string> {
-  return readBinary((await run(backend, { writer: "" }, 0, [])).replies[0]!);
+  return readBinary((await run(backend, { writer: "" }, newUnit([]))).replies[0]!);
 }
 
-function run(backend: Backend, replay: Replay, db: number, calls: readonly Args[]): Promise<Completion> {
+function run(backend: Backend, replay: Replay, unit: RedisUnit): Promise<Completion> {
   const lane = backend.open({ message: () => {}, gap: () => {} });
   return new Promise<Completion>((resolve, reject) =>
-    lane.run({ ...newUnit(calls, db), multi: true, replay }, (result) => {
+    lane.run({ ...unit, multi: true, replay }, (result) => {
       if (result instanceof CommandError) reject(new ReplyError(result.message));
       else if (result.aborted) reject(new Fenced());
       else resolve(result);

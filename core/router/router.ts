@@ -450,12 +450,6 @@ class RouterLane implements Lane {
     this.#queue.placeholders ??= new Placeholders(this.#queue, upstreams, clock, unstarted);
   }
 
-  *unsentWrites(): Generator<RedisUnit> {
-    for (const { writes, state, patience, content } of this.#queue.units) {
-      if (writes && state === "queued" && patience === "limited") yield content;
-    }
-  }
-
   get place(): PlaceState {
     return this.#queue.placeholders?.state ?? "none";
   }

@@ -8,7 +8,7 @@ import type { PendingUnit } from "./pending_unit.ts";
 import type { Completion } from "../../proto/gen/kv/v1/redis.ts";
 
 /** While the waiting replies of a router have this size, its reads go in batches, whose replies the node limits. */
-const REPLY_BYTES_MAX = 4 << 20;
+export const REPLY_BYTES_MAX = 4 << 20;
 
 /**
  * Holds back the replies of one router's direct reads until they are confirmed, and gives them out in the order of each

@@ -36,7 +36,7 @@ export function announceMasterPassword(
 ): Cancel {
   if (password === undefined) return () => {};
   const node = {
-    // Before the first node has joined, anybody can read the ring.
+    // The first node brings its own password, and a record of it.
     get ring() {
       const { ring } = rings;
       return ring !== undefined && ring.passwords === undefined && membersOf(ring).length > 0

@@ -21,6 +21,7 @@ import type { Address, Clock, Disk, World } from "../platform/ports.ts";
 import type { SetMaxmemoryRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type { Announcement, Launch } from "../../proto/gen/kv/v1/kv.ts";
 import { withMigratedRing } from "../upgrade/ring.ts";
+import type { PortRules } from "../../proto/gen/kv/v1/databases.ts";
 
 /** How long one attempt to renew the machines' secret may take. */
 const RENEWAL_MS = 60_000;
@@ -61,6 +62,8 @@ export interface ClientPort<W> {
   readonly isOpen: boolean;
   /** What the other front ends tell their clients about this one. */
   readonly announcement: Announcement;
+  /** Its rules that also bind `kv call`. */
+  readonly rules?: PortRules;
   /** Starts listening. Clients get `-LOADING` until {@link openBeside}. */
   listen(): Promise<void>;
   /** Starts listening as `listen` does, unless {@link openBeside} follows soon. */
@@ -227,6 +230,7 @@ export class Server<W extends World> {
       role: "data",
       redisAddress: () => port.isOpen ? announcedAddress : undefined,
       announcement: () => port.isOpen ? port.announcement : undefined,
+      portRules: () => port.rules,
       launch: () => this.#launch(master()),
       bindMore: (services, node) =>
         coordination.former && answerGreetings(services, node, coordination.former),

@@ -17,7 +17,8 @@ import type { AclFile } from "../frontend/accounts.ts";
 import type { EarlyLogins } from "../frontend/loading/accounts.ts";
 import { known } from "../platform/assert.ts";
 import { KvError, quietly, reasonOf } from "../platform/errors.ts";
-import { DEFAULT_USER, hashOfPassword } from "../platform/password.ts";
+import { DEFAULT_USER } from "../platform/password.ts";
+import { hashOfPassword } from "../platform/password_hash.ts";
 import type { Cancel, Disk } from "../platform/ports.ts";
 import { historyOf } from "../ring/login_history.ts";
 import { membersOf, type Ring } from "../ring/ring.ts";
@@ -74,6 +75,7 @@ export class DeclaredUsers {
     return {
       isNeeded: declared !== undefined && !new Acl(userWith(DEFAULT_USER, declared.rules)).accepts(""),
       accepts: (user, password) => this.#acceptsEarly(user, password),
+      knows: (name) => this.#knowsEarly(name),
       userOf: (name) => this.#earlyUser(name),
     };
   }
@@ -89,14 +91,25 @@ export class DeclaredUsers {
     return { ring, ...earlyChoice(early, ring) };
   }
 
-  #earlyUser(name: string): User {
+  /** The user of this name, as the cluster will probably have it after this start. */
+  #expectedUser(name: string): User | undefined {
     const { ring, taken } = this.#earlyView();
     const declared = this.#atStart.find((each) => each.name === name);
     const stored = ring?.users?.find((user) => user.name === name);
-    const user = declared !== undefined && (taken.has(name) || stored === undefined)
+    return declared !== undefined && (taken.has(name) || stored === undefined)
       ? userWith(name, declared.rules)
       : stored;
-    if (name !== DEFAULT_USER) return known(user, "only a declared user logs in early");
+  }
+
+  #knowsEarly(name: string): boolean {
+    const user = this.#expectedUser(name);
+    return user !== undefined && new Acl(user).isOn;
+  }
+
+  #earlyUser(name: string): User {
+    const { ring } = this.#earlyView();
+    const user = this.#expectedUser(name);
+    if (name !== DEFAULT_USER) return known(user, "only a known user logs in early");
     return defaultUserOf(
       { ...ring, users: user === undefined ? [] : [user] },
       this.options.credentials.configured,

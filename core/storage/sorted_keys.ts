@@ -39,9 +39,9 @@ export class SortedKeys {
     return this.#ordered(slot, space).keysFrom(from, until);
   }
 
-  /** The same keys of database 0 as {@link keysFrom}, from the highest down. */
-  keysDown(slot: number, from: string, until: string): Generator<string> {
-    return this.#ordered(slot, 0).keysDown(from, until);
+  /** The same keys as {@link keysFrom}, from the highest down. */
+  keysDown(slot: number, from: string, until: string, space = 0): Generator<string> {
+    return this.#ordered(slot, space).keysDown(from, until);
   }
 
   /**

@@ -36,6 +36,8 @@ export interface RunnableUnit {
   readonly bundled?: number | undefined;
   /** Set if the unit's client has gone, and the unit may run only while a placeholder keeps its place. */
   place?: UnitPlace | undefined;
+  /** Whether the unit is a script that was sent after its client had gone. */
+  readonly isLeftBehind?: boolean | undefined;
   /** Set while the unit's current run is timed. Whoever runs the unit stops it at each pause, and at the run's end. */
   readonly stopwatch?: { stop(): void; resume(): void } | undefined;
   /** Tells a large unit how long it has taken, from when it was found to be large until it ended. */
@@ -77,6 +79,13 @@ export interface RunnableUnit {
 export interface KeptPlace {
   readonly priority: number;
   readonly isLost: boolean;
+  /**
+   * Pins a further key, and returns true, if it is certain that no later write has changed that key.
+   *
+   * @param slot the key's own slot
+   * @param isWrittenByRun whether an earlier unit of the current run has written it
+   */
+  extendTo(key: RowName, slot: number, isWrittenByRun: boolean): boolean;
   end(state: "used" | "lost"): void;
 }
 
@@ -135,6 +144,13 @@ export interface Batch {
   readonly untilMs: number;
   /** Whether the batch's client has gone, in which case the batch no longer starts. */
   isAbandoned(): boolean;
+  /** Returns the placeholder of a connection at the batch's slot. It may have begun after the batch. */
+  placeholderOf?(connection: number): KeptPlace | undefined;
+}
+
+/** Whether the batch is part of a native transaction, whose one unit cannot come back as not done. */
+export function isTransaction({ kind }: Batch): boolean {
+  return kind === "transaction" || kind === "reserve";
 }
 
 export interface BatchReply {

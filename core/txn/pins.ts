@@ -54,11 +54,18 @@ export interface Pinner {
   readonly priority: number;
   /** The age of a placeholder, and undefined for any other pinner. */
   readonly placeholderAge?: number;
+  /** Called when one of its pins makes a younger write wait. */
+  heldUp?(): void;
   /**
    * The keys that this waiter has pinned, and for each key in a group also `partOf(group, slot)`. {@link Pins}
    * maintains the set.
    */
   pinned?: TextSet | undefined;
+}
+
+/** A pinner that does not name its keys. */
+export interface WidePinner extends Pinner {
+  covers(name: GrantScope): boolean;
 }
 
 /**
@@ -71,6 +78,7 @@ export class Pins {
    * recall of the group finds its pins. No set is empty.
    */
   readonly #pinners = new TextMap<Set<Pinner>>();
+  readonly #wide = new Set<WidePinner>();
 
   constructor(private readonly layout: KeyLayout, private readonly runs: PausedRuns) {}
 
@@ -85,7 +93,13 @@ export class Pins {
     }
   }
 
+  /** Pins all keys that the pinner covers, of whichever slot. */
+  addWide(pinner: WidePinner): void {
+    this.#wide.add(pinner);
+  }
+
   release(pinner: Pinner): void {
+    if (this.#wide.size > 0) this.#wide.delete(pinner as WidePinner);
     for (const id of pinner.pinned ?? []) {
       const pinners = this.#pinners.get(id)!;
       pinners.delete(pinner);
@@ -99,13 +113,22 @@ export class Pins {
    * key that the name covers in this slot.
    */
   defends(name: GrantScope, slot: number, priority: number): boolean {
-    return (this.#heedsWaiters(priority) && this.#waiterDefends(name, slot, priority)) ||
+    return (this.#heedsWaiters(priority) && this.#holdsUp(name, slot, priority)) ||
+      this.runs.defend(name, slot, priority);
+  }
+
+  /**
+   * Whether this slot must keep a borrowed name, against a recall of this priority. Unlike for {@link defends}, wide
+   * pins do not count: the name's own slot has one too.
+   */
+  keeps(name: GrantScope, slot: number, priority: number): boolean {
+    return (this.#heedsWaiters(priority) && this.#olderPinner(name, slot, priority) !== undefined) ||
       this.runs.defend(name, slot, priority);
   }
 
   /** Like {@link defends}, for a key of a run. It builds the key's name only if waiters have pins. */
   defendsKey(key: UsedKey, priority: number): boolean {
-    return (this.#heedsWaiters(priority) && this.#waiterDefends(key.rowName, key.slot, priority)) ||
+    return (this.#heedsWaiters(priority) && this.#holdsUp(key.rowName, key.slot, priority)) ||
       (!this.runs.isEmpty && this.runs.defendKey(key.space, key.packed, priority));
   }
 
@@ -119,29 +142,50 @@ export class Pins {
     used?: ReadonlySet<Pinner>,
   ): boolean {
     const isAhead = (pinner: Pinner) => (pinner.placeholderAge ?? Infinity) < age && !used?.has(pinner);
-    return claims.some((claim) => claim.writes && this.#pinners.get(claim.rowName)?.values().some(isAhead));
+    return claims.some(({ rowName, writes }) =>
+      writes && heldUpBy(this.#pinners.get(rowName)?.values().find(isAhead) ?? this.#wideOn(rowName, isAhead))
+    );
   }
 
   /** Whether no waiter has pinned a key. */
   get isEmpty(): boolean {
-    return this.#pinners.size === 0;
+    return this.#pinners.size === 0 && this.#wide.size === 0;
   }
 
   /** A run with precedence began when no older waiter had pinned its keys. Pins that came later do not stop it. */
   #heedsWaiters(priority: number): boolean {
-    return this.#pinners.size > 0 && !this.runs.isPrecedent(priority);
+    return !this.isEmpty && !this.runs.isPrecedent(priority);
   }
 
-  #waiterDefends(name: GrantScope, slot: number, priority: number): boolean {
+  #holdsUp(name: GrantScope, slot: number, priority: number): boolean {
+    return heldUpBy(
+      this.#olderPinner(name, slot, priority) ?? this.#wideOn(name, (pinner) => pinner.priority < priority),
+    );
+  }
+
+  #wideOn(name: GrantScope, isAhead: (pinner: Pinner) => boolean): Pinner | undefined {
+    if (this.#wide.size === 0) return undefined;
+    return this.#wide.values().find((pinner) => isAhead(pinner) && pinner.covers(name));
+  }
+
+  #olderPinner(name: GrantScope, slot: number, priority: number): Pinner | undefined {
     if (isPrefix(name)) {
       const start = startOf(name);
-      return this.#pinners.keys().some((key) =>
-        key.startsWith(start) && this.#waiterDefends(key, slot, priority)
-      );
+      for (const key of this.#pinners.keys()) {
+        const pinner = key.startsWith(start) ? this.#olderPinner(key, slot, priority) : undefined;
+        if (pinner !== undefined) return pinner;
+      }
+      return undefined;
     }
     for (const pinner of this.#pinners.get(isGroup(name) ? partOf(name, slot) : name) ?? []) {
-      if (pinner.priority < priority) return true;
+      if (pinner.priority < priority) return pinner;
     }
-    return false;
+    return undefined;
   }
+}
+
+/** Tells the pinner that a write waits for it, and returns whether there is one. */
+function heldUpBy(pinner: Pinner | undefined): boolean {
+  pinner?.heldUp?.();
+  return pinner !== undefined;
 }

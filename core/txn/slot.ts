@@ -12,6 +12,7 @@ import {
   RowType,
   Space,
 } from "../keyspace/rows.ts";
+import { WIDE_LEAF } from "../keyspace/tree/page.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import type { Config } from "../platform/config.ts";
 import { KvError } from "../platform/errors.ts";
@@ -99,7 +100,7 @@ export const STUCK_MS = 1000;
 export const CONTENDED_MS_MAX = 30_000;
 
 /** The longest string value that a brief read returns. Of a longer one it returns only the size. */
-const BRIEF_BYTES_MAX = 4096;
+export const BRIEF_BYTES_MAX = 4096;
 
 export const NO_MARK: Mark = { epoch: 0, number: 0 };
 
@@ -134,9 +135,9 @@ export function isWhole(engine: Engine, slot: number, lsn: number): boolean {
   return committedLsn >= lsn && committedLsn >= fuzzyThroughLsn && damage === undefined && busy === undefined;
 }
 
-/** Whether a brief read leaves out the row's value, because it is a long string. */
-export function isLeftUnread({ type, valueBytes }: RowInfo): boolean {
-  return type === RowType.String && valueBytes > BRIEF_BYTES_MAX;
+/** Whether a brief read leaves out the row's value, because it is a long string or a long page. */
+export function isLeftUnread(space: number, { type, valueBytes }: RowInfo): boolean {
+  return type === RowType.String && valueBytes > (space === Space.Pages ? WIDE_LEAF.bytes : BRIEF_BYTES_MAX);
 }
 
 /**
@@ -151,7 +152,7 @@ export function committedRow(
   isBrief: boolean,
 ): AppendedRow {
   const info = isBrief ? engine.rowInfo(slot, space, key) : undefined;
-  if (info !== undefined && isLeftUnread(info)) {
+  if (info !== undefined && isLeftUnread(space, info)) {
     const row = { type: info.type, value: new Uint8Array(0), expiresAtMs: info.expiresAtMs };
     return { row, changedLsn: info.version, pendingLsn: 0, unreadBytes: info.valueBytes };
   }

@@ -8,7 +8,8 @@ import { inMicrotask } from "../platform/microtask.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import { KeyAccess } from "./access.ts";
 import type { Batch, BatchWaiter } from "./batch.ts";
-import { type BatchParts, PendingBatch } from "./pending_batch.ts";
+import type { BatchParts } from "./pending/parts.ts";
+import { PendingBatch } from "./pending_batch.ts";
 import { type Delegation, Grantor, isAtLargeUnit, isOverdue } from "./delegation/grantor.ts";
 import { Holder } from "./delegation/holder.ts";
 import { replyToQuery } from "./staged/answers.ts";
@@ -18,7 +19,7 @@ import { PausedRuns } from "./execution/slices.ts";
 import type { KeyRange } from "./delegation/names.ts";
 import { OpenSlotBatch } from "./open_batch.ts";
 import { ageOf, Pins, priorityOf } from "./pins.ts";
-import { Placeholder } from "./placeholder.ts";
+import { Placeholder, type PlaceTerms } from "./placeholder.ts";
 import { DirectReader } from "./direct/reader.ts";
 import type { Run } from "./execution/run.ts";
 import { CONTENDED_MS_MAX, type NodeParts, STUCK_MS } from "./slot.ts";
@@ -171,10 +172,10 @@ export class SlotTransactions {
   }
 
   /** Begins a placeholder, which is older than all units that come after it. */
-  keepPlace(): Placeholder {
+  keepPlace(terms: PlaceTerms): Placeholder {
     const parts = this.#parts;
     this.#open?.close();
-    const placeholder = new Placeholder(parts, parts.ages.stamp());
+    const placeholder = new Placeholder(parts, parts.ages.stamp(), terms);
     parts.waiters.add(placeholder);
     this.#wake();
     return placeholder;

@@ -29,7 +29,7 @@ import { Validator } from "./peeks/validator.ts";
 import { delegation, SlotChannel } from "./delegation/slot_channel.ts";
 import { Ages } from "./pins.ts";
 import type { NodeParts } from "./slot.ts";
-import type { Placeholder } from "./placeholder.ts";
+import type { Placeholder, PlaceTerms } from "./placeholder.ts";
 import { SlotTransactions } from "./slot_transactions.ts";
 import type { InvalidPeek, PreloadedRow, SlotMessage } from "../../proto/gen/kv/v1/txn.ts";
 import { hostSlotOf } from "./delegation/holder_numbers.ts";
@@ -178,13 +178,13 @@ export class Transactions {
   }
 
   /** Begins a placeholder at the slot. Throws KvError unless this node serves the slot. */
-  keepPlace(slot: number): Placeholder {
+  keepPlace(slot: number, terms: PlaceTerms): Placeholder {
     const owner = this.parts.ownership.ownerAt(slot);
     const served = this.of(owner);
     if (served === undefined) throw owner.readRefusal();
     // A later unit of another node must be younger too, or it could borrow the pinned keys.
     this.#channel.shareClock();
-    return served.keepPlace();
+    return served.keepPlace(terms);
   }
 
   #followerFor(caller: Caller): DirectReader {

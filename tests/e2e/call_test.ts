@@ -1,7 +1,7 @@
 /** `kv call`, alone and in the shell, on a real server with several shards. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { runKv, settles } from "./harness/process.ts";
+import { KvProcess, runKv, settles } from "./harness/process.ts";
 import { startStandalone } from "./harness/servers.ts";
 import { Connection } from "../differential/resp.ts";
 import { sha1Hex } from "../../core/platform/sha1.ts";
@@ -41,4 +41,53 @@ Deno.test("call runs Redis' commands on data, in any database", async () => {
 
   const alone = await runKv(["call", "zrangebyscore", "z", "-inf", "+inf", "--db", "2", "--addr", addr]);
   assertEquals([alone.code, alone.out, alone.err], [0, "one\ntwo\n", ""]);
+});
+
+Deno.test("call is no way round the rules of the Redis port", async (t) => {
+  await using stack = new AsyncDisposableStack();
+  const directives = [
+    "--requirepass",
+    "sesame",
+    "--rename-command",
+    "KEYS",
+    "hidden",
+    "--bf-initial-size",
+    "777",
+  ];
+  const { addr, port, server } = await startStandalone(stack, ...directives);
+  const via = ["env", "KV_REDIS_PASSWORD=sesame"];
+  const shell = (...lines: string[]) => runKv(["shell", "--addr", addr], { via, stdin: lines.join("\n") });
+  using redis = await Connection.open(Number(port));
+  const send = async (line: string) => (await redis.send([line.split(" ")]))[0]!.text;
+  await settles("the server serves", async () => assertEquals(await send("auth sesame"), "OK"));
+  await settles("it has users", async () => assertEquals(await send("acl setuser default -hset"), "OK"));
+
+  await t.step("renamed commands, the default user's rules, parameters and the audit log", async () => {
+    const script = (words: string) => `call eval "return redis.call(${words})" 0`;
+    const { out, err } = await shell(
+      "call keys *",
+      script("'keys', '*'"),
+      "call hset h a 1",
+      script("'hset', 'h', 'a', '1'"),
+      "call bf.add b x",
+      "call bf.info b capacity",
+      "call flushdb",
+    );
+    assertEquals(out, "1\n[777]\nOK\n", err);
+    assertMatch(
+      err,
+      /^line 1: KEYS is renamed.*\nline 2: .*Unknown.*\nline 3: NOPERM.*\nline 4: .*ACL failure.*\n$/,
+    );
+    await server.process.errorLine(/audit user=default .*change="call FLUSHDB 0"/);
+  });
+
+  await t.step("a write waits for the end of CLIENT PAUSE", async () => {
+    assertEquals(await send("client pause 600000 write"), "OK");
+    const stdin = "call strlen a\ncall set a 1";
+    await using writer = new KvProcess(["shell", "--addr", addr], { via, stdin });
+    await settles("the read is done", () => assertEquals(writer.out, "0\n"));
+    assertEquals((await shell("call strlen a")).out, "0\n");
+    assertEquals(await send("client unpause"), "OK");
+    assertEquals([await writer.ended(), writer.out], [0, "0\nOK\n"]);
+  });
 });

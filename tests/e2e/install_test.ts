@@ -25,9 +25,30 @@ async function main() {
   await kv.add(key);
   console.log((await kv.get(key))?.text(), await kv.get("").catch((error) => error instanceof KvError));
   await kv.close();
+
+  const other = connect(undefined, { timeoutMs: 60000, db: 1, prefix: key });
+  await other.put("a", 1, { ttlMs: 600000 });
+  await other.put("a", 2, { keepTtl: true });
+  await other.persist("a");
+  const lead = await other.elect("b", "me");
+  const seen = [await other.ttl("a"), (await other.leader("b"))?.text()];
+  for await (const entry of other.list("", { reverse: true })) seen.push(entry.key);
+  await lead.resign();
+  for await (const event of other.resumeWatch({ prefix: "" }, "")) {
+    seen.push(event.type);
+    if (event.type === "cursor") break;
+  }
+  const session = await other.session({ ttlMs: 600000 });
+  await session.put("c", 1);
+  seen.push(String(await other.count("c")));
+  await session.close();
+  seen.push(String(await other.count("c")));
+  console.log(seen.join(" "));
+  await other.close();
 }
 main();
 `;
+const PRINTED = "42 true\nInfinity me b a reset put ready cursor 1 0\n";
 const IMPORT = 'import { connect, KvError } from "kv-client";';
 const MISUSE = "// @ts-expect-error: the types are not `any`\nconnect().get(7);\n";
 const PROGRAMS = {
@@ -106,12 +127,12 @@ async function checkClient(source: string, app: string, tools: string, address: 
   for (const runtime of runtimes) {
     const run = (program: string) => output([...runtime, program], app, { KV_ADDR: address, NO_COLOR: "1" });
     const printed = [await run("app.mjs"), await run("app.cjs"), await run("both.cjs")];
-    assertEquals(printed, ["42 true\n", "42 true\n", "true\n"], runtime[0]);
+    assertEquals(printed, [PRINTED, PRINTED, "true\n"], runtime[0]);
   }
   for (const [format, bundle] of Object.entries({ esm: "bundle.mjs", cjs: "bundle.cjs" })) {
     const flags = ["--bundle", "--platform=node", `--format=${format}`, `--outfile=${bundle}`];
     await output([`${tools}/.bin/esbuild`, "app.mjs", ...flags], app);
-    assertEquals(await output(["node", bundle], app, { KV_ADDR: address, NO_COLOR: "1" }), "42 true\n");
+    assertEquals(await output(["node", bundle], app, { KV_ADDR: address, NO_COLOR: "1" }), PRINTED);
   }
   for (const flags of [[], ["--module", "node16"], ["--module", "preserve"]]) {
     await output([`${tools}/.bin/tsc`, "--strict", "--noEmit", ...flags, "esm.mts", "cjs.cts"], app);

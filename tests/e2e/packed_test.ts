@@ -74,9 +74,13 @@ async function packLittle(directory: string): Promise<string> {
   const archive = (await tar.output()).stdout;
   const hash = new Uint8Array(await crypto.subtle.digest("SHA-256", archive)).toHex();
   const start = await Deno.readTextFile(`${import.meta.dirname}/../../scripts/packed.sh`);
+  const keep = await Deno.readTextFile(`${import.meta.dirname}/../../scripts/keep.sh`);
   const program = `${directory}/kv-little`;
   const head = new TextEncoder().encode(
-    start.replace("@HASH@", hash).replace("@FLAGS@", "").replace("@FILES@", "2"),
+    start.replace("# @KEEP@", () => keep).replace("@HASH@", hash).replace("@FLAGS@", "").replace(
+      "@FILES@",
+      "2",
+    ),
   );
   await Deno.writeFile(program, new Uint8Array([...head, ...archive]), { mode: 0o755 });
   return program;
@@ -212,5 +216,26 @@ Deno.test("packed: a server runs from a copy outside the cache, and a command fr
   assertEquals(await placesOf(["server"], { STATE_DIRECTORY: `${home}/a:${home}/b` }), [
     `${home}/a/kv-programs`,
   ]);
-  assertEquals(await placesOf(["server"], { XDG_STATE_HOME: program }), [`${home}/.cache/kv`]);
+  const unwritable = { XDG_STATE_HOME: program, TMPDIR: directory.path };
+  assertEquals(await placesOf(["server"], unwritable), [`${directory.path}/kv-programs-${Deno.uid()}`]);
+});
+
+Deno.test("packed: a server's start deletes the old copies that no server runs", async () => {
+  await using directory = await TempDirectory.make();
+  const program = await packLittle(directory.path);
+  const programs = `${directory.path}/kv-programs`;
+  const env = { XDG_CACHE_HOME: directory.path, XDG_STATE_HOME: directory.path, STATE_DIRECTORY: "" };
+  const start = async () =>
+    assert((await new Deno.Command(program, { args: ["server"], env }).output()).success);
+  const copies = () => Array.from(Deno.readDirSync(programs), ({ name }) => name).toSorted();
+  await start();
+  const [own] = copies();
+  for (const name of ["recent", "running", "unused"]) {
+    Deno.mkdirSync(`${programs}/${name}/deno-dir`, { recursive: true });
+  }
+  for (const name of [own, "running", "unused"]) Deno.utimeSync(`${programs}/${name}`, 1, 1);
+  using running = Deno.openSync(`${programs}/running`);
+  running.lockSync(false);
+  await start();
+  assertEquals(copies(), [own, "recent", "running"]);
 });

@@ -3,7 +3,7 @@
 import { assertEquals, assertMatch, assertNotEquals, assertNotMatch } from "@std/assert";
 import { zookeeperCoordinator } from "../../core/coordination/zookeeper.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
-import { tokenOfPassword } from "../../core/platform/password.ts";
+import { tokenOfPassword } from "../../core/platform/password_hash.ts";
 import { PORTS } from "../../core/platform/server_ports.ts";
 import { systemClock, systemRandom } from "../../core/platform/system.ts";
 import { OLDEST_LEVEL } from "../../core/ring/features.ts";

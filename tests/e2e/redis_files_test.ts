@@ -7,6 +7,7 @@ import { KvProcess, TempDirectory } from "./harness/process.ts";
 import { ServerMachine } from "./harness/servers.ts";
 import { redisReplies } from "./redis/inline.ts";
 import { connect } from "../../core/client/connect.ts";
+import { encodeReply } from "../../core/keyspace/protocol/reply.ts";
 import { needs } from "../runner/tools.ts";
 
 class Turns {
@@ -126,4 +127,31 @@ filesTest("no write is taken beside a log that cannot be moved aside", async (tu
   Deno.removeSync(obstacle);
   assertEquals(await turns.kv(log, "EXISTS day"), ":0");
   assert(existsSync(`${turns.dir}/appendonlydir.before-kv/appendonly.aof.1.incr.aof`));
+});
+
+filesTest("Redis cannot start on the dump after a stop without its save", async (turns) => {
+  const path = `${turns.dir}/dump.rdb`;
+  await turns.redis("", "SET day first", "SAVE");
+  await turns.kv("", "SET day second");
+  const saved = Deno.readFileSync(path);
+  // No save can create its temporary file.
+  Deno.mkdirSync(`${turns.dir}/temp-kv-dump.rdb/taken`, { recursive: true });
+  {
+    await using server = new ServerMachine(turns.flags(""));
+    await server.ask("SET day third");
+    server.process.signal("SIGTERM");
+    assertEquals(await server.process.ended(), 6);
+  }
+  assertEquals(Deno.readFileSync(`${path}.stale`), saved);
+  await using redis = new KvProcess(turns.flags(""), { program: "redis-server" });
+  assertEquals(await redis.ended(), 1);
+  Deno.removeSync(`${turns.dir}/temp-kv-dump.rdb`, { recursive: true });
+  assertEquals(await turns.kv("", "GET day"), "$5 third");
+  assertEquals([await turns.redis("", "GET day"), existsSync(`${path}.stale`)], ["$5 third", false]);
+});
+
+filesTest("a stream in the log gets the deduplication window of the directives", async (turns) => {
+  Deno.writeFileSync(`${turns.dir}/appendonly.aof`, encodeReply("XADD s IDMP p m 1-1 f v".split(" "), 2));
+  const info = await turns.kv("--appendonly yes --stream-idmp-maxsize 1000", "XINFO STREAM s");
+  assertMatch(info, /idmp-duration :100 \S+ idmp-maxsize :1000 /);
 });

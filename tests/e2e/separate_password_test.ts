@@ -4,6 +4,7 @@ import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { freePort } from "./harness/ports.ts";
 import { KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
 import { redisReplies } from "./redis/inline.ts";
+import { Credentials } from "../../core/cluster/credentials.ts";
 import { CoordinatorError } from "../../core/coordination/coordinator.ts";
 import { zookeeperCoordinator } from "../../core/coordination/zookeeper.ts";
 import { systemClock, systemRandom } from "../../core/platform/system.ts";
@@ -112,6 +113,39 @@ Deno.test(
       await stack.use(new KvProcess(args, { via: ["env", "KV_REDIS_PASSWORD=third"] })).ready("redis");
       assertEquals([await metricsStatus(http, ""), await metricsStatus(http, "third")], [401, 200]);
     });
+  },
+);
+
+Deno.test(
+  "separate processes: a master alone closes ZooKeeper, and gets back in without its disk",
+  needs("zookeeper"),
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const { path } = stack.use(await TempDirectory.make());
+    const zk = stack.use(await temporaryEnsemble(1)).addresses;
+    const master = newAddress();
+    const start = (role: string, address: string, directory: string) => {
+      const args = [role, "--addr", address, "--zk", zk, "--msn", "1", "--data", `${path}/${directory}`];
+      return stack.use(new KvProcess(args, { via: ["env", "KV_REDIS_PASSWORD=pw"] }));
+    };
+    const first = start("master", master, "lost");
+    await first.ready("master");
+    for (const znode of ["secret", "ring"]) {
+      await settles(
+        znode,
+        () => assertRejects(() => readZnode(zk, `/kv/${znode}`), CoordinatorError, "ACL denies"),
+      );
+    }
+    const founding = Credentials.ofSeparateProcess("pw", false).foundingSecret!;
+    assertMatch(await readZnode(zk, "/kv/secret", founding), /^closed /);
+    await first.kill();
+    await start("master", master, "new").ready("master");
+    await start("data", newAddress(), "data").ready("data");
+    assertEquals((await kv("pw", "put", "a", "1", "--addr", master)).code, 0);
+    await settles(
+      "the founding secret",
+      () => assertRejects(() => readZnode(zk, "/kv/ring", founding), CoordinatorError, "ACL denies"),
+    );
   },
 );
 

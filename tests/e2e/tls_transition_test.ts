@@ -6,7 +6,8 @@ import { runKv, settles, TempDirectory } from "./harness/process.ts";
 import { ownHost, ServerMachine } from "./harness/servers.ts";
 import { makeCertificates, plainCall, plainConnection, plainHttp } from "./harness/tls_transition.ts";
 import { redisReplies } from "./redis/inline.ts";
-import { loginToken, tokenOfPassword } from "../../core/platform/password.ts";
+import { loginToken } from "../../core/platform/password.ts";
+import { tokenOfPassword } from "../../core/platform/password_hash.ts";
 
 async function prepare(stack: AsyncDisposableStack) {
   const { path } = stack.use(await TempDirectory.make());

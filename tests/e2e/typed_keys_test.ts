@@ -1,6 +1,6 @@
 /** `kv get`, `list`, `watch` and the shell on keys of all types and databases, with real processes. */
 
-import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import { Connection } from "../differential/resp.ts";
 import { KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
 
@@ -39,7 +39,7 @@ Deno.test("the commands show keys of all types and databases", async (t) => {
     assertEquals([type, length, values], ["set", LONG.length, LONG.toSorted()]);
   });
 
-  await t.step("a script gets one line for each key, and writes only to database 0", async () => {
+  await t.step("a script gets one line for each key, and writes to the selected database", async () => {
     const { code, out, err } = await shell(
       ...["h", "l", "s", "t", "x", "z t none"].map((key) => `get ${key}`),
       "select 3",
@@ -47,7 +47,8 @@ Deno.test("the commands show keys of all types and databases", async (t) => {
       "get long --limit 2",
       "count",
       "list --after h --limit 1",
-      "del h",
+      "put s text",
+      "del s",
       "get s --db 0",
     );
     assertEquals(
@@ -66,12 +67,13 @@ Deno.test("the commands show keys of all types and databases", async (t) => {
         '(list) ["0", "1", ...]',
         "3",
         "long\t(list)",
+        "created",
+        "deleted",
         '(set) ["m"]',
       ),
       err,
     );
-    assertEquals(code, 2);
-    assertStringIncludes(err, "line 12: del works only on database 0");
+    assertEquals(code, 0);
   });
 
   await t.step("list names the types, and status counts all databases", async () => {

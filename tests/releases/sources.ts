@@ -4,7 +4,8 @@ import { existsSync, symlinkSync } from "node:fs";
 import { basename } from "node:path";
 import { COMMITS, type Release } from "./releases.ts";
 import type { Client } from "../../core/client/api.ts";
-import type { openObserver } from "../e2e/harness/load.ts";
+import type { connect } from "../../core/client/connect.ts";
+import { CLIENT_TIMEOUT_MS } from "../e2e/harness/process.ts";
 
 const PROJECT = `${import.meta.dirname}/../..`;
 
@@ -24,9 +25,11 @@ export async function openReleasedClient(
   masters: readonly string[],
   tls?: string,
 ): Promise<Client & Disposable> {
-  const released: { openObserver: typeof openObserver } = await import(`${tree}/tests/e2e/harness/load.ts`);
-  const { client, [Symbol.dispose]: dispose } = released.openObserver(masters, tls);
-  return Object.assign(client, { [Symbol.dispose]: dispose });
+  // Its imports resolve by today's import map, so load nothing but the client.
+  const released: { connect: typeof connect } = await import(`${tree}/core/client/connect.ts`);
+  const options = { timeoutMs: CLIENT_TIMEOUT_MS, logLevel: "error", ...tls && { tls } } as const;
+  const client = released.connect(masters.join(), options);
+  return Object.assign(client, { [Symbol.dispose]: () => client.close() });
 }
 
 /** Unpacks any commit into the new directory `tree`, and returns that. */

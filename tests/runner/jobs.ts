@@ -87,6 +87,7 @@ const LOADS: Readonly<Record<string, Job["load"]>> = {
   "tests/e2e/bullmq_test.ts": "contention",
   "tests/e2e/catch_up_test.ts": "contention",
   "tests/e2e/programs_test.ts": "contention",
+  "tests/e2e/registry_tutorial_test.ts": "contention",
   "tests/e2e/long/archive_test.ts": "contention",
   "tests/e2e/long/clients_test.ts": "contention",
   "tests/e2e/long/floods_test.ts": "contention",

@@ -7,7 +7,7 @@ import type { Address, Incoming, Method, Outgoing, Transport, World } from "../.
 import { kv } from "../../core/rpc/messages.ts";
 import type { Operation, OperationBatch } from "../../proto/gen/kv/v1/kv.ts";
 
-type Ports = Pick<World, "clock" | "random" | "transport" | "log">;
+type Ports = Pick<World, "clock" | "random" | "transport" | "log"> & { readonly db?: number };
 
 export class Application {
   readonly kv: ConnectedKv;
@@ -20,7 +20,7 @@ export class Application {
   #isRevoked = false;
 
   constructor(private readonly ports: Ports, masters: readonly Address[], prefix = "") {
-    const { clock, log, random: source } = ports;
+    const { clock, log, db = 0, random: source } = ports;
     const random = {
       number: () => source.number(),
       below: (bound: number) => source.below(bound),
@@ -33,7 +33,11 @@ export class Application {
       listen: () => Promise.reject(new Error("a client does not listen")),
       close: () => {},
     };
-    this.kv = new ConnectedKv(() => createClient({ masters, clock, random, transport, log }), prefix, ports);
+    this.kv = new ConnectedKv(
+      () => createClient({ masters, clock, random, transport, log, db }),
+      prefix,
+      ports,
+    );
   }
 
   get isRevoked(): boolean {

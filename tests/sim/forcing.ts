@@ -1,36 +1,47 @@
 /** An operator who forces owners on the slots of the simulated cluster, where `kv status` would ask for that. */
 
-import type { NodeRef } from "../../core/ring/ring.ts";
+import { replicaCountOf } from "../../core/ring/node_count.ts";
+import { membersOf, type NodeRef } from "../../core/ring/ring.ts";
 import type { Cluster } from "./cluster.ts";
 
 const LOOK_EVERY_MS = 10_000;
 
 /** Asks once. The request may be refused or lost. */
-export function forceOwner(cluster: Cluster, slot: number, node: NodeRef, ownerIsDead = false): void {
+export function forceOwner(
+  cluster: Cluster,
+  slot: number,
+  node: NodeRef,
+  { ownerIsDead = false, acceptEmpty = false } = {},
+): void {
   const { epoch, isrSeq } = cluster.rings.ring!.slots[slot]!;
   const request = {
     slots: [{ slot, epoch, isrSeq }],
     node,
     by: "an operator",
     ownerIsDead,
-    acceptEmpty: false,
+    acceptEmpty,
   };
   cluster.clients[0]!.program?.client.admin.forceOwner(request).catch(() => {});
 }
 
 /**
- * From now on ends the waits of restarted owners for a majority, if an in-sync replica was on a disk that is lost. Any
- * other wait must end by itself.
+ * From now on ends the waits of restarted owners for a majority, if an in-sync replica was on a disk that is lost, or if
+ * a disk is lost and a full set of followers has answered. Any other wait must end by itself.
  */
 export function keepEndingHopelessWaits(cluster: Cluster): void {
   const { nodes, invariants, rings, scheduler } = cluster;
   scheduler.after(LOOK_EVERY_MS, () => {
     for (const { program } of nodes.filter(({ ready }) => ready)) {
-      for (const { slot, election: { lacksMajority } } of program!.ownership.owners.values()) {
-        const hasLostMember = rings.ring!.slots[slot]!.isr.some(({ id }) =>
-          invariants.liveNode(id) === undefined
-        );
-        if (lacksMajority && hasLostMember) forceOwner(cluster, slot, program!.self);
+      for (const { slot, inSync, election: { lacksMajority } } of program!.ownership.owners.values()) {
+        if (!lacksMajority) continue;
+        const ring = rings.ring!;
+        const isLost = ({ id }: { readonly id: string }) => invariants.liveNode(id) === undefined;
+        const hasLostNode = [...membersOf(ring).map(({ ref }) => ref), ...ring.departed ?? []].some(isLost);
+        const answered = inSync.followers.filter(({ hasReported }) => hasReported).length;
+        const isHopeless = ring.slots[slot]!.isr.some(isLost) ||
+          (hasLostNode && 1 + answered >= replicaCountOf(ring));
+        // The slot may never have been written, and then no replica has any data.
+        if (isHopeless) forceOwner(cluster, slot, program!.self, { acceptEmpty: true });
       }
     }
     keepEndingHopelessWaits(cluster);

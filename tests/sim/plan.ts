@@ -291,13 +291,28 @@ export function drawOperations(seed: SeededRandom): number {
 
 /** With small pieces, strings are collections too. */
 function withDrawnPieces(plan: Plan, random: SeededRandom): Plan {
-  if (!random.chance(SMALL_PIECES_SHARE)) return plan;
+  if (!random.chance(SMALL_PIECES_SHARE)) return withDrawnLeaves(plan, random);
   const { config, collections } = plan;
   const pieceBytes = random.pick([1, 16, 64, 1024]);
   return {
     ...plan,
     config: { ...config, pieceBytes },
     collections: collections && { ...collections, types: [...collections.types, "string"] },
+  };
+}
+
+/**
+ * Wide leaves would hold most of the collections whole. So in most runs they have only 2 KiB, with longer members, or
+ * are as narrow as other pages. Their size follows from `pieceBytes`.
+ */
+function withDrawnLeaves(plan: Plan, random: SeededRandom): Plan {
+  const { config, collections } = plan;
+  if (collections === undefined) return plan;
+  const leafKib = random.pick([1, 2, 2, 8]);
+  return {
+    ...plan,
+    config: { ...config, pieceBytes: leafKib * 32 << 10 },
+    collections: { ...collections, memberBytes: collections.memberBytes * Math.min(leafKib, 2) },
   };
 }
 

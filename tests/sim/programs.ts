@@ -1,46 +1,29 @@
 /**
  * The workload beside gets and puts: adds, lists, watches and locks, and the checks of their results. Watches and locks run
- * through the npm package's own code, with aborts, releases and lost rights.
+ * through the npm package's own code, with aborts, releases and lost rights. `coordination/` adds elections and resumed
+ * watches.
  */
 
-import {
-  type Answer,
-  answerOfGet,
-  type KeyOperation,
-  type Request,
-  SURE_SHARE,
-} from "../../core/check/history.ts";
+import { answerOfGet, type KeyOperation } from "../../core/check/history.ts";
 import { checkWatchEvents, type Told } from "../../core/check/watches.ts";
-import type { Client } from "../../core/client/api.ts";
 import type { Change } from "../../core/client/package.d.ts";
 import { KvError as PackageError } from "../../core/client/package/errors.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
-import type { Address, World } from "../../core/platform/ports.ts";
 import { Application } from "./application.ts";
+import type { Actor } from "./coordination/actor.ts";
+import { Claims } from "./coordination/claims.ts";
+import { Copies } from "./coordination/copies.ts";
+import { ELECTION, Election } from "./coordination/election.ts";
 import type { History } from "./history.ts";
 import type { Habit } from "./plan.ts";
-import type { SeededRandom } from "./world/random.ts";
-
-/** A client of the run, as far as it is needed here. */
-interface Actor {
-  readonly name: string;
-  readonly client: Client;
-  readonly random: SeededRandom;
-  readonly world: World;
-  readonly workload: {
-    readonly plan: { readonly keys: readonly string[]; readonly strictDeadlines: boolean };
-    readonly masters: readonly Address[];
-    readonly after: (delayMs: number, act: () => void) => void;
-    readonly violated: (what: string) => void;
-  };
-  operate(key: string, request: Request, timeoutMs: number): Promise<Answer>;
-}
 
 export const SUMS = ["sum0", "sum1"];
 const LOCK = "lock";
-/** The checker handles at most 31 concurrent operations on a key, and a list is a read of every key. */
-const LISTS_MAX = 3;
+/** The checker handles at most 31 concurrent operations on a key, and a list or a resumed watch reads every key. */
+const WHOLE_READS_MAX = 3;
+/** For each process of a client. It bounds the cost of a run. */
+const RESUMPTIONS_MAX = 20;
 
 /** A watch that was aborted or lost its rights must end within this many steps, and one more for each of its events. */
 const END_STEPS_MAX = 100;
@@ -59,51 +42,62 @@ interface Watched {
   isLive: boolean;
 }
 
-/** One call of `lock`. */
-interface Claim {
-  /** The highest token that had been granted when the call began. */
-  readonly before: number;
-  /** 0 until the lock is granted. */
-  token: number;
-  /** The lock was released, or its first TTL may have run out. */
-  mayBeOver: boolean;
-}
-
 /** The habits of all clients, and what came of them. */
 export class Programs {
   readonly watches: Watched[] = [];
   /** By key: the version that all living watches had reported in the end. */
   complete: ReadonlyMap<string, number> = new Map();
   readonly #applications = new WeakMap<Actor, Application>();
-  /** The claims that were granted. */
-  readonly #claims: Claim[] = [];
+  readonly #claims = new Claims(LOCK);
+  readonly #election = new Election();
+  readonly #copies: Copies;
   /** The holders of claims that were aborted, have failed or were released. No put may name them any more. */
   readonly #endedHolders = new Set<string>();
-  readonly #lockViolations: string[] = [];
-  #highestToken = 0;
-  #lists = 0;
+  /** The name of the client of each list and resumed watch that is under way. */
+  #wholeReaders: string[] = [];
 
-  constructor(private readonly history: History, private readonly habits: ReadonlySet<Habit>) {}
+  constructor(private readonly history: History, private readonly habits: ReadonlySet<Habit>) {
+    this.#copies = new Copies(history);
+  }
 
   begin(client: Actor): void {
+    this.#wholeReaders = this.#wholeReaders.filter((name) => name !== client.name);
     if (!this.habits.has("watches")) return;
     void this.#watch(client);
+    void this.#keepResuming(client);
     client.world.clock.after(client.random.below(3000), () => void this.#watchBriefly(client));
   }
 
-  /** Runs one add, list or lock. Returns undefined if the clients of this run only get and put. */
+  /** Runs one add, list, lock or candidacy. Returns undefined if the clients of this run only get and put. */
   act(client: Actor): Promise<unknown> | undefined {
     const able = (["adds", "lists", "locks"] as const).filter((habit) => this.habits.has(habit));
     if (able.length === 0) return undefined;
     const habit = client.random.pick(able);
     if (habit === "adds") return client.operate(client.random.pick(SUMS), { kind: "add" }, 3000);
-    return habit === "lists" ? this.#list(client) : this.#lock(client);
+    if (habit === "lists") return this.#readWhole(client, () => this.#list(client));
+    if (client.random.chance(0.6)) return this.#lock(client);
+    return this.#election.act(client, this.#applicationOf(client).kv);
+  }
+
+  /** Resumes the client's copy of all keys again and again, while the others write. */
+  async #keepResuming(by: Actor): Promise<void> {
+    const { random, workload, world: { clock } } = by;
+    for (let i = 0; i < RESUMPTIONS_MAX && workload.left > 0; i++) {
+      await this.#readWhole(by, () => this.#copies.resume(by, this.#applicationOf(by).kv));
+      await clock.sleep(random.exponential(random.pick([100, 2000])));
+    }
+  }
+
+  /** Runs a read of every key, unless too many are under way. */
+  async #readWhole({ name }: Actor, read: () => Promise<void>): Promise<void> {
+    if (this.#wholeReaders.length >= WHOLE_READS_MAX) return;
+    this.#wholeReaders.push(name);
+    await read();
+    this.#wholeReaders.splice(this.#wholeReaders.indexOf(name), 1);
   }
 
   /** Pages of all keys. Each key counts as read once, at some time from the first page to the last. */
   async #list({ client, name, random, workload, world }: Actor): Promise<void> {
-    if (this.#lists >= LISTS_MAX) return;
-    this.#lists++;
     const { keys } = workload.plan;
     const reads = new Map<string, KeyOperation>();
     for (const key of keys) reads.set(key, this.history.begin(key, { kind: "get" }, `${name} lists`));
@@ -132,7 +126,6 @@ export class Programs {
     for (const [key, operation] of reads) {
       this.history.end(key, operation, { kind: isComplete ? "absent" : "failed" });
     }
-    this.#lists--;
   }
 
   #read(key: string, reads: Map<string, KeyOperation>, found: Parameters<typeof answerOfGet>[0]): void {
@@ -146,8 +139,7 @@ export class Programs {
     const { random, world: { clock }, workload } = by;
     const application = this.#applicationOf(by);
     const ttlMs = random.pick([500, 3000]);
-    const claim: Claim = { before: this.#highestToken, token: 0, mayBeOver: !workload.plan.strictDeadlines };
-    workload.after(SURE_SHARE * ttlMs, () => claim.mayBeOver = true);
+    const claim = this.#claims.begin(by, ttlMs);
     const controller = new AbortController();
     const locking = application.kv.lock(LOCK, {
       ttlMs,
@@ -162,7 +154,7 @@ export class Programs {
     if (random.chance(0.1)) clock.after(random.below(1000), () => this.#revokeBriefly(by));
     try {
       const lock = await locking.finally(cancelAbort);
-      this.#granted(claim, lock.token);
+      this.#claims.grant(claim, lock.token);
       await clock.sleep(random.below(1000));
       claim.mayBeOver = true;
       this.#endedHolders.add(holder);
@@ -171,19 +163,6 @@ export class Programs {
       this.#endedHolders.add(holder);
       if (!(error instanceof PackageError)) workload.violated(`a lock has failed: ${messageOf(error)}`);
     }
-  }
-
-  #granted(claim: Claim, token: number): void {
-    if (token <= claim.before || this.#claims.some((other) => other.token === token)) {
-      this.#lockViolations.push(`a lock has token ${token}, after ${claim.before}`);
-    }
-    const holder = this.#claims.find((other) => other.token < token && !other.mayBeOver);
-    if (holder !== undefined) {
-      this.#lockViolations.push(`token ${token} was granted while ${holder.token} was held`);
-    }
-    claim.token = token;
-    this.#claims.push(claim);
-    this.#highestToken = Math.max(this.#highestToken, token);
   }
 
   #revokeBriefly(by: Actor): void {
@@ -304,7 +283,7 @@ export class Programs {
     return this.watches.every(({ by, told, isLive }) => !isLive || !isAlive(by) || told.get(key)?.some(isIt));
   }
 
-  /** Lists what watches and locks did wrong. */
+  /** Lists what watches, locks and elections did wrong. */
   violations(isParted: (key: string) => boolean, isAlive: (by: Actor) => boolean): string[] {
     const found: string[] = [];
     for (const { by, told, readyAt, isLive } of this.watches) {
@@ -315,6 +294,8 @@ export class Programs {
         if (wrong !== undefined) found.push(`the watch of ${by.name} on ${key}: ${wrong}`);
       }
     }
-    return isParted(LOCK) ? found : [...found, ...this.#lockViolations];
+    if (!isParted(LOCK)) found.push(...this.#claims.violations);
+    if (!isParted(ELECTION)) found.push(...this.#election.violations);
+    return found;
   }
 }

@@ -1,6 +1,9 @@
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { once } from "node:events";
+import { connect } from "node:tls";
 import { fileURLToPath } from "node:url";
 import { freePort } from "../e2e/harness/ports.ts";
+import { TempDirectory } from "../e2e/harness/process.ts";
 import { identify } from "../../core/host/zookeeper/server.ts";
 import { needs } from "../runner/tools.ts";
 
@@ -55,6 +58,29 @@ Deno.test(
       err: "",
     });
     await Deno.remove(dir, { recursive: true });
+  },
+);
+
+Deno.test(
+  "zk: the quorum and election ports admit only the ensemble's servers",
+  needs("zookeeper"),
+  async () => {
+    await using directory = await TempDirectory.make();
+    const port = freePort();
+    try {
+      const started = await zk("start", "--nodes", "2", "--base-port", `${port}`, "--dir", directory.path);
+      assertEquals(started.code, 0, started.err);
+      const leaderPort = port + 100 * (Number(/server (\d) leads/.exec(started.out)![1]) - 1);
+      for (const each of [leaderPort + 1, leaderPort + 2]) {
+        const socket = connect({ host: "127.0.0.1", port: each, rejectUnauthorized: false }).resume();
+        const [error] = await Promise.race([once(socket, "error"), once(socket, "close")]).catch((
+          error,
+        ) => [error]);
+        assertMatch(`${error}`, /certificate/i, `port ${each}`);
+      }
+    } finally {
+      await zk("stop", "--dir", directory.path);
+    }
   },
 );
 

@@ -18,7 +18,7 @@ export interface CountParts {
   readonly address: string;
 }
 
-/** The cluster's keys, those of them with TTLs of either kind, and the databases that they are in. */
+/** The cluster's keys without those of sessions, those of them with TTLs of either kind, and the databases that they are in. */
 interface Counts {
   readonly keys: number;
   readonly expiring: number;
@@ -31,7 +31,9 @@ interface Counts {
 /** Counts the keys of both sides. Without a seal the counts prove nothing, but take as long. */
 export async function countBoth({ client, options, target }: CountParts): Promise<Counts> {
   const [exact, estimated] = await Promise.all(
-    [false, true].map((estimate) => client.databases.sizes({ estimate, flush: false }, options)),
+    [false, true].map((estimate) =>
+      client.databases.sizes({ estimate, flush: false, withoutSessions: true }, options)
+    ),
   );
   const keys = exact!.reduce((sum, { keys }) => sum + keys, 0);
   const expiring = exact!.reduce((sum, { expiring }) => sum + expiring, 0);
@@ -60,7 +62,7 @@ async function hasSample(
 ): Promise<boolean> {
   async function isLost(db: number, key: Uint8Array): Promise<boolean> {
     if (await target.has(rowName(db, readBinary(key)))) return false;
-    const here = await client.databases.describe(db, key, options);
+    const here = await client.databases.describe(db, key, { ...options, withoutSessions: true });
     if (here === undefined || (hasFieldTtls && here.type === "hash")) return false;
     return (here.ttlMs ?? Infinity) > SAME_EXPIRY_MS;
   }

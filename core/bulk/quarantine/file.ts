@@ -50,6 +50,8 @@ export class QuarantineFile {
   readonly corruptSpaces = new Set<number>();
   /** The rows outside the databases, by space and key. */
   readonly #spaces = new Map<number, Map<string, Uint8Array>>();
+  /** The version at which each key was last put in a session. */
+  readonly #attachedAt = new Map<RowName, number>();
 
   /**
    * Reads a file from its lines. `name` is the file's name without the directory.
@@ -65,6 +67,10 @@ export class QuarantineFile {
     this.sharedLsn = numberIn(name, /-shared-(\d+)/) ?? Infinity;
     for (const line of lines) {
       if (/\S/.test(line.text())) fromLine(line, (fields) => this.#take(fields));
+    }
+    // Nothing would delete the key of a session that is brought back.
+    for (const [name, version] of this.#attachedAt) {
+      if (this.writes.get(name)?.version === version) this.writes.delete(name);
     }
   }
 
@@ -82,6 +88,7 @@ export class QuarantineFile {
     const value = isThere && !isCollection ? bytesField(fields, "value") : undefined;
     if (!isDatabase(space)) {
       if (fields["unreadable"] === true) this.corruptSpaces.add(space);
+      if (space === Space.Attached && isThere) this.#attachedAt.set(readBinary(key), version);
       return this.#takeInternal(space, readBinary(key), value);
     }
     const name = rowName(space, readBinary(key));

@@ -216,12 +216,6 @@ function quietly(attempt) {
   }
 }
 
-// core/platform/sha256.ts
-var import_node_crypto = require("node:crypto");
-function newSha256() {
-  return (0, import_node_crypto.createHash)("sha256");
-}
-
 // core/platform/microtask.ts
 var RESOLVED = Promise.resolve();
 function inMicrotask(work) {
@@ -460,17 +454,11 @@ var NO_PASSWORD = "-";
 function passwordOfEnvironment() {
   return environment("KV_REDIS_PASSWORD");
 }
-function tokenOfPassword(password) {
-  return password && tokenOfBinaryPassword(binaryFromText(password));
-}
-function tokenOfBinaryPassword(password) {
-  return hashOfPassword(`kv token ${password}`);
-}
-function hashOfPassword(password) {
-  return newSha256().update(password, "latin1").digest("hex");
-}
 function loginToken(name, password) {
   return `${encoded(name)}:${encoded(password)}`;
+}
+function actingToken(name, own = "") {
+  return `@${encoded(name)}@${own}`;
 }
 function loaderToken(loader, own = "") {
   return `!${loader}!${own}`;
@@ -584,6 +572,7 @@ function layoutSetting({ msn, hash }) {
 }
 var LEVELS_MAX = 4;
 var KEY_BYTES_MAX = 60 << 10;
+var SESSION_ID_BYTES = 16;
 var USUAL_KEY_BYTES_MAX = 4 << 10;
 var CHANNEL_NAME_BYTES_MAX = 4 << 10;
 var TEXT_BYTES_MAX = 2 ** 29 - 24;
@@ -591,6 +580,7 @@ var STRING_BYTES_MAX = 2 ** 29;
 var VALUE_BYTES_MAX = 2 ** 21;
 var TRANSACTION_BYTES_MAX = 3 * 2 ** 20;
 var TTL_MS_MAX = 100 * 366 * 24 * 36e5;
+var SESSION_TTL_MS_MAX = 24 * 36e5;
 var PROMISE_MS_MIN = 100;
 var UNTAKEN_MAX = 16;
 function isPrime(value) {
@@ -3641,6 +3631,9 @@ var OperationKind = /* @__PURE__ */ function(OperationKind2) {
   OperationKind2[OperationKind2["READ_TRANSACTION"] = 6] = "READ_TRANSACTION";
   OperationKind2[OperationKind2["EXPIRE"] = 7] = "EXPIRE";
   OperationKind2[OperationKind2["PUT_KEEPING_TTL"] = 8] = "PUT_KEEPING_TTL";
+  OperationKind2[OperationKind2["OPEN_SESSION"] = 9] = "OPEN_SESSION";
+  OperationKind2[OperationKind2["RENEW_SESSION"] = 10] = "RENEW_SESSION";
+  OperationKind2[OperationKind2["CLOSE_SESSION"] = 11] = "CLOSE_SESSION";
   return OperationKind2;
 }({});
 function createBaseErrorDetail() {
@@ -4626,7 +4619,9 @@ function createBaseOperation() {
     retry: false,
     timeLeftMs: 0,
     ttlMs: 0,
-    isLock: void 0
+    isLock: void 0,
+    session: void 0,
+    db: void 0
   };
 }
 var Operation = {
@@ -4660,6 +4655,12 @@ var Operation = {
     }
     if (message.isLock !== void 0) {
       writer.uint32(80).bool(message.isLock);
+    }
+    if (message.session !== void 0) {
+      writer.uint32(90).bytes(message.session);
+    }
+    if (message.db !== void 0) {
+      writer.uint32(120).uint32(message.db);
     }
     return writer;
   },
@@ -4729,6 +4730,18 @@ var Operation = {
             break;
           }
           message.isLock = reader.bool();
+          continue;
+        case 11:
+          if (tag !== 90) {
+            break;
+          }
+          message.session = reader.bytes();
+          continue;
+        case 15:
+          if (tag !== 120) {
+            break;
+          }
+          message.db = reader.uint32();
           continue;
       }
       reader.skip(tag);
@@ -4946,7 +4959,9 @@ function createBaseListRequest() {
     withoutWaiters: void 0,
     roots: void 0,
     reverse: void 0,
-    takesPartialCopy: void 0
+    takesPartialCopy: void 0,
+    withoutSessions: void 0,
+    db: void 0
   };
 }
 var ListRequest = {
@@ -4982,6 +4997,12 @@ var ListRequest = {
     }
     if (message.takesPartialCopy !== void 0) {
       writer.uint32(80).bool(message.takesPartialCopy);
+    }
+    if (message.withoutSessions !== void 0) {
+      writer.uint32(88).bool(message.withoutSessions);
+    }
+    if (message.db !== void 0) {
+      writer.uint32(120).uint32(message.db);
     }
     return writer;
   },
@@ -5061,6 +5082,18 @@ var ListRequest = {
             break;
           }
           message.takesPartialCopy = reader.bool();
+          continue;
+        case 11:
+          if (tag !== 88) {
+            break;
+          }
+          message.withoutSessions = reader.bool();
+          continue;
+        case 15:
+          if (tag !== 120) {
+            break;
+          }
+          message.db = reader.uint32();
           continue;
       }
       reader.skip(tag);
@@ -11677,13 +11710,17 @@ var CursorPiece = {
 };
 function createBasePauseExpiryRequest() {
   return {
-    durationMs: 0
+    durationMs: 0,
+    holdsReads: void 0
   };
 }
 var PauseExpiryRequest = {
   encode(message, writer = Writer.create()) {
     if (message.durationMs !== 0) {
       writer.uint32(8).uint64(message.durationMs);
+    }
+    if (message.holdsReads !== void 0) {
+      writer.uint32(16).bool(message.holdsReads);
     }
     return writer;
   },
@@ -11699,6 +11736,149 @@ var PauseExpiryRequest = {
             break;
           }
           message.durationMs = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.holdsReads = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseLoggedChange() {
+  return {
+    change: "",
+    isUncertain: false
+  };
+}
+var LoggedChange = {
+  encode(message, writer = Writer.create()) {
+    if (message.change !== "") {
+      writer.uint32(10).string(message.change);
+    }
+    if (message.isUncertain !== false) {
+      writer.uint32(16).bool(message.isUncertain);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseLoggedChange();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.change = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.isUncertain = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseLogChangeReply() {
+  return {};
+}
+var LogChangeReply = {
+  encode(_, writer = Writer.create()) {
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseLogChangeReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBasePortRulesRequest() {
+  return {};
+}
+var PortRulesRequest = {
+  encode(_, writer = Writer.create()) {
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBasePortRulesRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBasePortRules() {
+  return {
+    renamedCommands: [],
+    pause: 0,
+    parameters: ""
+  };
+}
+var PortRules = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.renamedCommands) {
+      writer.uint32(10).string(v);
+    }
+    if (message.pause !== 0) {
+      writer.uint32(16).int32(message.pause);
+    }
+    if (message.parameters !== "") {
+      writer.uint32(26).string(message.parameters);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBasePortRules();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.renamedCommands.push(reader.string());
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.pause = reader.int32();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.parameters = reader.string();
           continue;
       }
       reader.skip(tag);
@@ -11974,7 +12154,8 @@ function createBaseSizesRequest() {
     slots: [],
     estimate: false,
     flush: false,
-    db: void 0
+    db: void 0,
+    withoutSessions: void 0
   };
 }
 var SizesRequest = {
@@ -11992,6 +12173,9 @@ var SizesRequest = {
     }
     if (message.db !== void 0) {
       writer.uint32(32).uint32(message.db);
+    }
+    if (message.withoutSessions !== void 0) {
+      writer.uint32(40).bool(message.withoutSessions);
     }
     return writer;
   },
@@ -12035,6 +12219,12 @@ var SizesRequest = {
             break;
           }
           message.db = reader.uint32();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.withoutSessions = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -12437,7 +12627,8 @@ function createBaseBrowseRequest() {
     separators: EMPTY_BYTES,
     limit: 0,
     values: false,
-    takesPartialCopy: void 0
+    takesPartialCopy: void 0,
+    withoutSessions: void 0
   };
 }
 var BrowseRequest = {
@@ -12467,6 +12658,9 @@ var BrowseRequest = {
     }
     if (message.takesPartialCopy !== void 0) {
       writer.uint32(64).bool(message.takesPartialCopy);
+    }
+    if (message.withoutSessions !== void 0) {
+      writer.uint32(72).bool(message.withoutSessions);
     }
     return writer;
   },
@@ -12535,6 +12729,12 @@ var BrowseRequest = {
           }
           message.takesPartialCopy = reader.bool();
           continue;
+        case 9:
+          if (tag !== 72) {
+            break;
+          }
+          message.withoutSessions = reader.bool();
+          continue;
       }
       reader.skip(tag);
     }
@@ -12548,7 +12748,8 @@ function createBaseDescribeRequest() {
     key: EMPTY_BYTES,
     value: false,
     knownVersion: 0,
-    takesPartialCopy: void 0
+    takesPartialCopy: void 0,
+    withoutSessions: void 0
   };
 }
 var DescribeRequest = {
@@ -12567,6 +12768,9 @@ var DescribeRequest = {
     }
     if (message.takesPartialCopy !== void 0) {
       writer.uint32(40).bool(message.takesPartialCopy);
+    }
+    if (message.withoutSessions !== void 0) {
+      writer.uint32(48).bool(message.withoutSessions);
     }
     return writer;
   },
@@ -12606,6 +12810,12 @@ var DescribeRequest = {
             break;
           }
           message.takesPartialCopy = reader.bool();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+          message.withoutSessions = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -13241,6 +13451,24 @@ var DatabasesDefinition = {
       responseStream: false,
       options: {}
     },
+    /** For `kv call`, which runs a front end of its own: what the Redis ports allow. Any node answers. From ring level 10. */
+    getPortRules: {
+      name: "GetPortRules",
+      requestType: PortRulesRequest,
+      requestStream: false,
+      responseType: PortRules,
+      responseStream: false,
+      options: {}
+    },
+    /** For `kv call` too: writes a change that the caller has made, such as a flush, into this node's audit log. */
+    logChange: {
+      name: "LogChange",
+      requestType: LoggedChange,
+      requestStream: false,
+      responseType: LogChangeReply,
+      responseStream: false,
+      options: {}
+    },
     /** The definitions of the search indexes. Send it to the owner of the slot that has their row. */
     indexes: {
       name: "Indexes",
@@ -13332,6 +13560,14 @@ function checkedTtlMs(ttlMs) {
   if (ttlMs > 0 && ttlMs <= TTL_MS_MAX) return Math.ceil(ttlMs);
   throw new KvError("invalid", `ttlMs ${ttlMs} is not a number of milliseconds above 0, up to 100 years`);
 }
+function checkSessionTtl(ttlMs) {
+  if (ttlMs === void 0 || ttlMs > 0 && ttlMs <= SESSION_TTL_MS_MAX) return;
+  throw new KvError("invalid", `a session's TTL must be above 0 and at most a day, and ${ttlMs} ms is not`);
+}
+function checkedDatabase(db) {
+  if (db === db >>> 0) return db;
+  throw new KvError("invalid", `${db} is not the number of a database`);
+}
 
 // core/client/bulk.ts
 var BATCH_KEYS = 256;
@@ -13403,6 +13639,70 @@ async function deleteAll(entries, deleteKey, clock, signal) {
     unsubscribe();
     cancelGrace();
   }
+}
+
+// core/platform/spaces.ts
+var DATABASES_MAX = 65536;
+var LOW_DATABASES = 16;
+var ALL_LOW_DATABASES = [
+  ...Array(LOW_DATABASES).keys()
+];
+var HIGH_CODE = 31;
+var CODES = 32;
+var SPACES_END = DATABASES_MAX + HIGH_CODE;
+var SPACE_NUMBER_MAX = DATABASES_MAX - 1 + CODES - LOW_DATABASES;
+function isDatabase(space) {
+  return space < DATABASES_MAX;
+}
+function isHighDatabase(space) {
+  return space >= LOW_DATABASES && space < DATABASES_MAX;
+}
+function spaceCode(space) {
+  if (space < LOW_DATABASES) return space;
+  return space < DATABASES_MAX ? HIGH_CODE : space - DATABASES_MAX;
+}
+function spaceWithCode(code) {
+  return code < LOW_DATABASES ? code : DATABASES_MAX + code;
+}
+function spaceNumber(space) {
+  return isHighDatabase(space) ? space + CODES - LOW_DATABASES : spaceCode(space);
+}
+function spaceWithNumber(number) {
+  if (number > SPACE_NUMBER_MAX) return spaceWithCode(HIGH_CODE);
+  return number < CODES ? spaceWithCode(number) : number - CODES + LOW_DATABASES;
+}
+
+// core/ring/databases.ts
+function databasesOf(ring) {
+  return ring?.databases ?? LOW_DATABASES;
+}
+function databaseFault(ring, db) {
+  const databases2 = databasesOf(ring);
+  return db < databases2 ? void 0 : new KvError("invalid", lacksDatabaseText(databases2, db));
+}
+function lacksDatabaseText(databases2, db) {
+  return `kv has databases 0 to ${databases2 - 1}, and no database ${db}: restart a server with --databases ${db + 1} or more`;
+}
+
+// core/ring/features.ts
+var OLDEST_LEVEL = 9;
+function hasNativeDatabases({ level }) {
+  return level >= 10;
+}
+function hasCoordination({ level }) {
+  return level >= 10;
+}
+
+// core/client/level.ts
+function checkLevel(ring, what) {
+  if (!hasCoordination(ring)) throw tooOld(ring, what);
+}
+function databaseObstacle(ring, db) {
+  if (db === 0) return void 0;
+  return hasNativeDatabases(ring) ? databaseFault(ring, db) : tooOld(ring, `the use of database ${db}`);
+}
+function tooOld(ring, what) {
+  return new KvError("refused", `${what} needs kv 0.10 on all servers, and the ring is at level ${ring.level}: finish the upgrade. Nothing was done`);
 }
 
 // core/platform/number_map.ts
@@ -13898,7 +14198,7 @@ var WIRE = {
     Status2.INTERNAL
   ]
 };
-var CODES = new Map(Object.entries(WIRE).map(([code, [wire]]) => [
+var CODES2 = new Map(Object.entries(WIRE).map(([code, [wire]]) => [
   wire,
   code
 ]));
@@ -13908,7 +14208,7 @@ function asKvError(error) {
   });
 }
 function errorFromDetail(detail) {
-  const code = CODES.get(detail.code) ?? "internal";
+  const code = CODES2.get(detail.code) ?? "internal";
   if (code === "unreachable") return new UnreachableError(detail.message);
   const { slot, ringVersion, clientIdAboveMs, isNotActiveMaster } = detail;
   const fields = {
@@ -14058,7 +14358,10 @@ var NAMES = [
   "transaction",
   "transaction",
   "expire",
-  "put"
+  "put",
+  "opening of the session",
+  "renewal of the session",
+  "close of the session"
 ];
 var OVERHEAD_BYTES = 64;
 var Operation2 = class {
@@ -14107,6 +14410,10 @@ var Operation2 = class {
   sequence;
   /** Whether this is a put that takes or renews a lock, or queues for one. */
   isLock;
+  /** The ID of the session's row that the operation is about, or to which a put attaches its key. */
+  session;
+  /** The key's database. */
+  db;
   constructor(kind, key, value, condition, ttlMs, timeoutMs, deadlineMs, ids, resolve, reject) {
     this.kind = kind;
     this.key = key;
@@ -14133,6 +14440,8 @@ var Operation2 = class {
     this.#slot = -1;
     this.#layout = void 0;
     this.isLock = false;
+    this.session = void 0;
+    this.db = 0;
     this.sequence = ids === void 0 ? 0 : ids.take();
   }
   /**
@@ -14167,9 +14476,10 @@ var Operation2 = class {
     this.attemptId = attemptId;
     this.sentMs = nowMs;
     if (this.ids !== void 0) this.unsettled++;
-    const { kind, key, value, condition, sequence, ttlMs } = this;
+    const { kind, key, value, condition, sequence, ttlMs, session } = this;
     const timeLeftMs = Math.ceil(this.deadlineMs - nowMs);
     const isLock = condition === void 0 || ttlMs === 0 ? void 0 : this.isLock;
+    const db = this.db === 0 ? void 0 : this.db;
     return {
       id: attemptId,
       kind,
@@ -14180,7 +14490,9 @@ var Operation2 = class {
       retry,
       timeLeftMs,
       ttlMs,
-      isLock
+      isLock,
+      db,
+      session
     };
   }
   /** Records an error reply to one attempt, and returns the next step. */
@@ -14317,12 +14629,6 @@ var WriteIds = class {
   }
 };
 
-// core/ring/features.ts
-var OLDEST_LEVEL = 9;
-function hasCoordination({ level }) {
-  return level >= 10;
-}
-
 // core/ring/ring.ts
 var STRAGGLINGS = [
   "slow-disk",
@@ -14416,8 +14722,11 @@ var OWNER_CHECK_MS = 500;
 function deadlineOf({ clock, timeoutMs }) {
   return clock.monotonicMs() + timeoutMs;
 }
-function waitForRing({ source, timeoutMs, signal }) {
-  return abortable(source.wait(timeoutMs), signal);
+async function waitForRing({ source, timeoutMs, signal, db = 0 }) {
+  const ring = await abortable(source.wait(timeoutMs), signal);
+  const obstacle = databaseObstacle(ring, db);
+  if (obstacle !== void 0) throw obstacle;
+  return ring;
 }
 async function askOwners(context, method, requestFor, slots, deadlineMs, isFinal2 = isPermanent) {
   const { clock, random, source, signal } = context;
@@ -14556,34 +14865,6 @@ async function pause({ clock, signal }, delayMs) {
   for (const cancel of cancels) cancel();
 }
 
-// core/platform/spaces.ts
-var DATABASES_MAX = 65536;
-var LOW_DATABASES = 16;
-var ALL_LOW_DATABASES = [
-  ...Array(LOW_DATABASES).keys()
-];
-var HIGH_CODE = 31;
-var CODES2 = 32;
-var SPACES_END = DATABASES_MAX + HIGH_CODE;
-var SPACE_NUMBER_MAX = DATABASES_MAX - 1 + CODES2 - LOW_DATABASES;
-function isHighDatabase(space) {
-  return space >= LOW_DATABASES && space < DATABASES_MAX;
-}
-function spaceCode(space) {
-  if (space < LOW_DATABASES) return space;
-  return space < DATABASES_MAX ? HIGH_CODE : space - DATABASES_MAX;
-}
-function spaceWithCode(code) {
-  return code < LOW_DATABASES ? code : DATABASES_MAX + code;
-}
-function spaceNumber(space) {
-  return isHighDatabase(space) ? space + CODES2 - LOW_DATABASES : spaceCode(space);
-}
-function spaceWithNumber(number) {
-  if (number > SPACE_NUMBER_MAX) return spaceWithCode(HIGH_CODE);
-  return number < CODES2 ? spaceWithCode(number) : number - CODES2 + LOW_DATABASES;
-}
-
 // core/client/databases.ts
 var EMPTY = new Uint8Array(0);
 var LIMIT = 1e3;
@@ -14640,7 +14921,7 @@ async function killScripts(context) {
   if (killed === 0 && failure !== void 0) throw failure;
   return killed;
 }
-async function pauseExpiry(context, durationMs) {
+async function pauseExpiry(context, durationMs, holdsReads) {
   const deadlineMs = deadlineOf(context);
   const ring = await waitForRing(context);
   const all = [
@@ -14648,7 +14929,8 @@ async function pauseExpiry(context, durationMs) {
   ];
   if (durationMs === 0) await askOwners(context, databases.resumeExpiry, () => ({}), all, deadlineMs);
   else await askOwners(context, databases.pauseExpiry, () => ({
-    durationMs
+    durationMs,
+    holdsReads
   }), all, deadlineMs);
 }
 async function browse(context, db, prefix, options) {
@@ -14668,7 +14950,8 @@ async function browse(context, db, prefix, options) {
     separators,
     limit: Math.min(limit, LIMIT),
     values,
-    takesPartialCopy: options.takesPartialCopy
+    takesPartialCopy: options.takesPartialCopy,
+    withoutSessions: options.withoutSessions
   };
   const request = (slots2) => ({
     ...query,
@@ -14696,7 +14979,7 @@ async function browse(context, db, prefix, options) {
     failure
   };
 }
-async function describe(context, db, key, { value = false, knownVersion = 0, takesPartialCopy }) {
+async function describe(context, db, key, { value = false, knownVersion = 0, takesPartialCopy, withoutSessions }) {
   const deadlineMs = deadlineOf(context);
   const slot = slotOfBytes((await waitForRing(context)).settings, key);
   const request = () => ({
@@ -14704,7 +14987,8 @@ async function describe(context, db, key, { value = false, knownVersion = 0, tak
     key,
     value,
     knownVersion,
-    takesPartialCopy
+    takesPartialCopy,
+    withoutSessions
   });
   const { parts, failure } = await askOwners(context, databases.describe, request, [
     slot
@@ -15233,6 +15517,8 @@ var Dispatcher = class {
   #route(operation) {
     const connection = this.#ownerOf(operation);
     if (connection === void 0) return this.#wait(operation, Infinity, 0);
+    const obstacle = databaseObstacle(this.source.current, operation.db);
+    if (obstacle !== void 0) return this.#fail(operation, obstacle);
     if (connection.lastError !== void 0) this.#openSuccessors(operation);
     if (operation.state === "waiting") this.#waiting.delete(operation);
     connection.add(operation);
@@ -15375,12 +15661,6 @@ async function fill(context, saved) {
   });
 }
 
-// core/client/level.ts
-function checkLevel(ring, what) {
-  if (hasCoordination(ring)) return;
-  throw new KvError("refused", `${what} needs kv 0.10 on all servers, and the ring is at level ${ring.level}: finish the upgrade. Nothing was done`);
-}
-
 // core/client/listing.ts
 var UINT32_MAX2 = 2 ** 32 - 1;
 async function* list(context, range, settings, signal) {
@@ -15427,6 +15707,7 @@ async function* mergedPages(context, range, settings) {
     const share = Math.ceil(1.5 * left / Math.max(ring.nodes.length, 1)) + 2;
     const query = {
       ...range,
+      ...databaseField(context),
       limit: share > UINT32_MAX2 ? 0 : share,
       keysOnly: settings.keysOnly,
       ...settings.collections ? {
@@ -15440,6 +15721,9 @@ async function* mergedPages(context, range, settings) {
       } : {},
       ...settings.takesPartialCopy ? {
         takesPartialCopy: true
+      } : {},
+      ...settings.withoutSessions ? {
+        withoutSessions: true
       } : {}
     };
     const pages = await Promise.all(drained.map((cursor2) => nextPages(context, cursor2, query, deadlineMs)));
@@ -15510,18 +15794,27 @@ async function nextPages(context, { slots, next }, query, deadlineMs) {
 async function count(context, range) {
   const deadlineMs = deadlineOf(context);
   const ring = await waitForRing(context);
-  const request = (slots) => ({
+  const query = {
     ...range,
-    slots,
+    ...databaseField(context),
     limit: 0,
     keysOnly: true,
     withoutWaiters: true
+  };
+  const request = (slots) => ({
+    ...query,
+    slots
   });
   const { parts, failure } = await askOwners(context, kv.count, request, [
     ...ring.slots.keys()
   ], deadlineMs);
   if (failure !== void 0) throw failure;
   return parts.reduce((sum, { reply }) => sum + reply.keys, 0);
+}
+function databaseField({ db = 0 }) {
+  return db === 0 ? {} : {
+    db
+  };
 }
 
 // core/client/lock/content.ts
@@ -15552,25 +15845,95 @@ function headerOf(content) {
   return HEADER.exec(readBinary(content, 0, Math.min(content.length, HEADER_BYTES_MAX)));
 }
 
-// core/client/lock/held.ts
+// core/client/lease.ts
 var RENEWALS_PER_TTL = 3;
 var SAFE_SHARE = 0.9;
 var RETRY_MS_MAX = 1e3;
+var Lease = class {
+  context;
+  what;
+  ttlMs;
+  renew;
+  #lost;
+  lost;
+  #ended;
+  /** Aborts at the end or the loss, and with it a renewal in flight. */
+  ended;
+  #cancelRenewal;
+  #cancelExpiry;
+  #unsubscribe;
+  /**
+   * Creates a lease, whose timers begin with the first {@link extend}.
+   *
+   * @param what names the lock or session in the reason of `lost`
+   * @param renew must call {@link extend}, {@link renewIn} or {@link lose}. If it rejects, it is tried again
+   */
+  constructor(context, what, ttlMs, renew) {
+    this.context = context;
+    this.what = what;
+    this.ttlMs = ttlMs;
+    this.renew = renew;
+    this.#lost = new AbortController();
+    this.lost = this.#lost.signal;
+    this.#ended = new AbortController();
+    this.ended = this.#ended.signal;
+    this.#cancelRenewal = () => {
+    };
+    this.#cancelExpiry = () => {
+    };
+    this.#unsubscribe = () => {
+    };
+    this.#unsubscribe = onAbort(context.closing, () => this.lose("the client was closed"));
+  }
+  /** Restarts the timers of renewal and expiry for a TTL that runs from `startMs`, by the monotonic clock. */
+  extend(startMs) {
+    if (this.ended.aborted) return;
+    const { context: { clock }, ttlMs } = this;
+    const elapsedMs = clock.monotonicMs() - startMs;
+    const expire = () => this.lose("it could not be renewed within its TTL");
+    this.#cancelExpiry();
+    this.#cancelExpiry = clock.after(Math.max(0, SAFE_SHARE * ttlMs - elapsedMs), expire);
+    this.renewIn(Math.max(0, ttlMs / RENEWALS_PER_TTL - elapsedMs));
+  }
+  renewIn(delayMs) {
+    if (this.ended.aborted) return;
+    this.#cancelRenewal();
+    this.#cancelRenewal = this.context.clock.after(delayMs, () => void this.#tryRenewal());
+  }
+  lose(reason) {
+    if (this.ended.aborted) return;
+    const error = new KvError("refused", `${this.what} is lost: ${reason}`);
+    this.end(error);
+    this.#lost.abort(error);
+  }
+  /** Stops the renewals, without signalling `lost`. `reason` becomes that of {@link ended}. */
+  end(reason) {
+    this.#ended.abort(reason);
+    this.#cancelRenewal();
+    this.#cancelExpiry();
+    this.#unsubscribe();
+  }
+  async #tryRenewal() {
+    try {
+      await this.renew();
+    } catch (error) {
+      if (isPermanent(error)) this.lose(error.message);
+      else this.renewIn(Math.min(this.ttlMs / 10, RETRY_MS_MAX));
+    }
+  }
+};
+
+// core/client/lock/held.ts
 var NO_VERSION = Number.MAX_SAFE_INTEGER;
 var HeldLock = class {
   context;
   claim;
   dequeued;
   token;
-  #lost;
   lost;
-  /** Aborts at the release or loss, and with it a renewal in flight. */
-  #ended;
+  #lease;
   /** The key's version after the last acknowledged renewal. */
   #version;
-  #cancelRenewal;
-  #cancelExpiry;
-  #unsubscribe;
   #releasing;
   /**
    * Starts to renew a lock that has just been taken.
@@ -15582,75 +15945,36 @@ var HeldLock = class {
     this.context = context;
     this.claim = claim;
     this.dequeued = dequeued;
-    this.#lost = new AbortController();
-    this.lost = this.#lost.signal;
-    this.#ended = new AbortController();
-    this.#cancelRenewal = () => {
-    };
-    this.#cancelExpiry = () => {
-    };
-    this.#unsubscribe = () => {
-    };
     this.token = this.#version = version;
-    this.#extend(startMs);
-    this.#unsubscribe = onAbort(context.closing, () => this.#lose("the client was closed"));
+    this.#lease = new Lease(context, `the lock ${JSON.stringify(claim.name)}`, claim.ttlMs, () => this.#renew());
+    this.lost = this.#lease.lost;
+    this.#lease.extend(startMs);
   }
   release() {
-    this.#end();
+    this.#lease.end();
     return this.#releasing ??= giveBack(this.context, this.claim, this.#version).then(() => this.dequeued);
   }
   [Symbol.asyncDispose]() {
     return this.release();
   }
-  #end() {
-    this.#ended.abort();
-    this.#cancelRenewal();
-    this.#cancelExpiry();
-    this.#unsubscribe();
-  }
-  /** Restarts the timers of renewal and expiry for a lease that runs from `startMs`. */
-  #extend(startMs) {
-    const { clock } = this.context;
-    const { ttlMs } = this.claim;
-    const elapsedMs = clock.monotonicMs() - startMs;
-    const expire = () => this.#lose("it could not be renewed within its TTL");
-    this.#cancelExpiry();
-    this.#cancelExpiry = clock.after(Math.max(0, SAFE_SHARE * ttlMs - elapsedMs), expire);
-    this.#renewIn(Math.max(0, ttlMs / RENEWALS_PER_TTL - elapsedMs));
-  }
-  #renewIn(delayMs) {
-    this.#cancelRenewal = this.context.clock.after(delayMs, () => void this.#renew());
-  }
   async #renew() {
     const { clock, store } = this.context;
     const { name, ttlMs } = this.claim;
-    const { signal } = this.#ended;
+    const lease = this.#lease;
     const startMs = clock.monotonicMs();
     const options = {
       ifVersion: this.#version,
       ttlMs,
       timeoutMs: ttlMs,
-      signal
+      signal: lease.ended
     };
-    try {
-      const result = await store.put(name, contentOf(this.claim, this.token), options);
-      const isRenewed = result.outcome !== "condition-failed";
-      const version = isRenewed ? result.version : await ownVersion(this.context, this.claim, result);
-      if (signal.aborted) return;
-      if (version === void 0) return this.#lose("its key expired, or another client changed it");
-      this.#version = version;
-      if (isRenewed) this.#extend(startMs);
-      else this.#renewIn(0);
-    } catch (error) {
-      if (signal.aborted) return;
-      if (isPermanent(error)) this.#lose(error.message);
-      else this.#renewIn(Math.min(ttlMs / 10, RETRY_MS_MAX));
-    }
-  }
-  #lose(reason) {
-    if (this.#ended.signal.aborted) return;
-    this.#end();
-    this.#lost.abort(new KvError("refused", `the lock ${JSON.stringify(this.claim.name)} is lost: ${reason}`));
+    const result = await store.put(name, contentOf(this.claim, this.token), options);
+    const isRenewed = result.outcome !== "condition-failed";
+    const version = isRenewed ? result.version : await ownVersion(this.context, this.claim, result);
+    if (version === void 0) return lease.lose("its key expired, or another client changed it");
+    this.#version = version;
+    if (isRenewed) lease.extend(startMs);
+    else lease.renewIn(0);
   }
 };
 async function giveBack(context, claim, version) {
@@ -15695,6 +16019,10 @@ var TTL_MS = {
   min: 1e3,
   max: 5e3
 };
+var WITHDRAWN_TTL_MS = 1;
+function isWithdrawn({ key, ttlMs = Infinity }) {
+  return isTicket(key) && ttlMs <= WITHDRAWN_TTL_MS;
+}
 var Ticket = class {
   context;
   claim;
@@ -15747,6 +16075,19 @@ var Ticket = class {
     }
     return nearest?.key;
   }
+  /** Leaves the queue without the lock. It never rejects. */
+  async withdraw() {
+    if (this.#key === void 0) return await this.leave();
+    const options = {
+      ttlMs: WITHDRAWN_TTL_MS,
+      timeoutMs: Math.min(this.claim.timeoutMs, this.#ttlMs)
+    };
+    await Promise.all([
+      this.context.store.put(this.#key, "", options).catch(() => {
+      }),
+      this.leave()
+    ]);
+  }
   /** Leaves the queue. It never rejects, since a ticket that cannot be deleted expires soon. */
   async leave() {
     this.#left.abort();
@@ -15793,10 +16134,13 @@ function numberOf({ value, version }) {
 // core/client/lock.ts
 var DEFAULT_TTL_MS = 1e4;
 var POLL_MS2 = 250;
+var CONTENDED_MS = 1e3;
 var Locks = class {
   context;
   /** This client's waiters for each lock name, in the order of their calls. No set is empty. */
   #waiters;
+  /** The last lock that this client got after waiting for others, and when. */
+  #contended;
   constructor(context) {
     this.context = context;
     this.#waiters = /* @__PURE__ */ new Map();
@@ -15815,8 +16159,15 @@ var Locks = class {
     const waiter = new Waiter(this.context, claim, waitMs, signal);
     this.#waiters.set(name, local.add(waiter));
     onBackgroundWork?.(waiter.finished);
+    const { clock } = this.context;
+    const isContended = this.#contended?.name === name && clock.monotonicMs() - this.#contended.atMs < CONTENDED_MS;
     try {
-      return await waiter.run(local);
+      const lock = await waiter.run(local, isContended && waitMs >= timeoutMs);
+      if (waiter.hasWaited) this.#contended = {
+        name,
+        atMs: clock.monotonicMs()
+      };
+      return lock;
     } finally {
       local.delete(waiter);
       if (local.size === 0) this.#waiters.delete(name);
@@ -15845,6 +16196,8 @@ var Waiter = class {
    * after giving up.
    */
   finished;
+  /** Whether it has waited for another client's ticket or lock. */
+  hasWaited;
   /** Whether the last attempt to take the lock has an unknown outcome, so that this waiter may hold it. */
   #mayHold;
   /**
@@ -15859,14 +16212,18 @@ var Waiter = class {
     this.#placed = deferred();
     this.#finished = deferred();
     this.finished = this.#finished.promise;
+    this.hasWaited = false;
     this.#mayHold = false;
     this.#ticket = new Ticket(context, claim);
     this.#call = new Scope(context.closing, signal);
     this.#waiting = new Scope(this.#call.signal);
     this.#canQueue = bytesFromText(claim.name).length + TICKET_EXTRA_BYTES <= USUAL_KEY_BYTES_MAX;
   }
-  /** Waits for the lock, and takes it. `local` has this client's waiters for the same lock, this one included. */
-  async run(local) {
+  /**
+   * Waits for the lock, and takes it. `local` has this client's waiters for the same lock, this one included. With
+   * `expectsQueue`, it joins the queue without looking whether there is one.
+   */
+  async run(local, expectsQueue) {
     const { claim, context, waitMs } = this;
     const giveUp = () => {
       const what = `gave up on the lock ${JSON.stringify(claim.name)} after ${waitMs} ms`;
@@ -15874,10 +16231,20 @@ var Waiter = class {
     };
     const cancelTimer = waitMs > 0 && waitMs < Infinity ? context.clock.after(waitMs, giveUp) : void 0;
     if (waitMs <= 0) giveUp();
+    let lock;
     try {
+      if (claim.value !== void 0) {
+        const options = {
+          timeoutMs: claim.timeoutMs,
+          signal: this.#call.signal
+        };
+        checkLevel(await context.store.ring(options), "an election");
+      }
       const first = local.values().next().value ?? this;
       if (first !== this) await abortable(first.#placed.promise, this.#waiting.signal);
-      return (first === this ? await this.#takeIfNobodyWaits() : void 0) ?? await this.#waitInLine(local);
+      else if (!expectsQueue) lock = await this.#takeIfNobodyWaits();
+      lock ??= await this.#waitInLine(local);
+      return lock;
     } catch (error) {
       if (this.#mayHold || !(error instanceof KvError)) throw error;
       if (error.code !== "outcome-unknown") throw error;
@@ -15887,9 +16254,10 @@ var Waiter = class {
       this.#call.close();
       this.#placed.resolve();
       const undone = this.#mayHold ? giveBack(context, claim, NO_VERSION) : void 0;
+      const left = lock === void 0 ? this.#ticket.withdraw() : this.#ticket.leave();
       void Promise.all([
         undone,
-        this.#ticket.leave()
+        left
       ]).then(() => this.#finished.resolve());
     }
   }
@@ -15903,16 +16271,23 @@ var Waiter = class {
     const entered = this.#queueing(() => this.#ticket.enter(signal, (error) => this.#call.abort(error)));
     this.#placed.resolve();
     await entered;
-    for (; ; ) {
+    let isQueueOrderly = true;
+    for (let isNext = false; ; ) {
       const neighbour = this.#nearestAhead(local);
       if (neighbour !== void 0) {
         await abortable(neighbour.finished, signal);
         continue;
       }
-      const ahead = await this.#queueing(() => this.#ticket.predecessor(signal));
-      const lock = ahead === void 0 ? await this.#take() : void 0;
+      const lock = isNext ? await this.#take() : void 0;
       if (lock !== void 0) return lock;
-      await this.#untilAbsent(ahead ?? this.claim.name);
+      const ahead = await this.#queueing(() => this.#ticket.predecessor(signal));
+      if (ahead === void 0 && !isNext) {
+        isNext = true;
+        continue;
+      }
+      const end2 = await this.#untilAbsent(ahead ?? this.claim.name);
+      if (ahead !== void 0 && end2 !== "deleted") isQueueOrderly = false;
+      isNext = isQueueOrderly;
     }
   }
   #nearestAhead(local) {
@@ -15956,18 +16331,23 @@ var Waiter = class {
       throw error;
     }
   }
-  /** Waits until the key is deleted or absent. It may resolve early, so the caller must check again. */
+  /**
+   * Waits until the key is gone. Resolves with "deleted" if it has seen a plain delete, and with "unknown" after anything
+   * else, such as an expiry. It may then even be early.
+   */
   async #untilAbsent(key) {
     const { clock, store } = this.context;
     const { signal } = this.#waiting;
     let isPresent = false;
+    this.hasWaited = true;
     try {
-      for await (const { type } of store.watch(key, {
+      for await (const change of store.watch(key, {
         signal,
         timeoutMs: this.claim.timeoutMs
       })) {
-        if (type === "put") isPresent = true;
-        if (type === "delete" || type === "ready" && !isPresent) break;
+        if (change.type === "delete" && !change.expired && !signal.aborted) return "deleted";
+        isPresent = change.type === "ready" ? isPresent : change.type === "put" && !isWithdrawn(change);
+        if (!isPresent) break;
       }
     } catch (error) {
       if (!(error instanceof KvError && error.code === "overloaded")) throw error;
@@ -15977,6 +16357,7 @@ var Waiter = class {
       }, POLL_MS2);
     }
     signal.throwIfAborted();
+    return "unknown";
   }
 };
 
@@ -17241,6 +17622,146 @@ function syncSummary({ slots }, self) {
   };
 }
 
+// core/client/session.ts
+var DEFAULT_TTL_MS2 = 1e4;
+var DELETION_MARGIN = {
+  share: 0.2,
+  ms: 300
+};
+var ClientSession = class {
+  context;
+  lost;
+  /** The TTL of the rows. */
+  #ttlMs;
+  #lease;
+  /** The time from which the lease runs. No row has an earlier `renewedMs`. */
+  #startMs;
+  /** The open rows, by slot. */
+  #rows;
+  /** The attempts to open a row, by slot. No slot is in both maps. */
+  #openings;
+  #closed;
+  constructor(context, ttlMs = DEFAULT_TTL_MS2) {
+    this.context = context;
+    this.#startMs = 0;
+    this.#rows = /* @__PURE__ */ new Map();
+    this.#openings = /* @__PURE__ */ new Map();
+    this.#ttlMs = Math.ceil(ttlMs - Math.min(DELETION_MARGIN.share * ttlMs, DELETION_MARGIN.ms));
+    this.#lease = new Lease(context, "the session", this.#ttlMs, () => this.#renew());
+    this.lost = this.#lease.lost;
+    this.#extend();
+  }
+  async put(name, content, options = {}) {
+    const { clock, layout, store } = this.context;
+    const key = bytesOf(name);
+    const value = bytesOf(content);
+    checkSizes(key, value);
+    const slot = slotOfBytes(layout, key);
+    let timeoutMs = store.timeoutOf(options);
+    if (!this.#rows.has(slot)) {
+      const deadlineMs = clock.monotonicMs() + timeoutMs;
+      await this.#untilOpen(slot, key, deadlineMs, options.signal);
+      timeoutMs = Math.max(1, deadlineMs - clock.monotonicMs());
+    }
+    this.#lease.ended.throwIfAborted();
+    return await store.put(this.#rows.get(slot).id, key, value, {
+      ...options,
+      timeoutMs
+    });
+  }
+  close() {
+    this.#lease.end(new KvError("refused", "the session is closed: open another one"));
+    return this.#closed ??= this.#closeRows();
+  }
+  [Symbol.asyncDispose]() {
+    return this.close();
+  }
+  /**
+   * Waits until the slot has a row. The puts of a slot share one attempt to open it. If that was another put's and fails,
+   * this one tries itself, since the cause may have been the other's key or timeout.
+   */
+  async #untilOpen(slot, key, deadlineMs, signal) {
+    const { clock } = this.context;
+    const scope = new Scope(this.#lease.ended, signal);
+    try {
+      while (!this.#rows.has(slot)) {
+        scope.signal.throwIfAborted();
+        const leftMs = deadlineMs - clock.monotonicMs();
+        if (leftMs <= 0) throw notOpened(slot);
+        const others = this.#openings.get(slot);
+        if (others === void 0) {
+          const own = this.#open(slot, key, leftMs).finally(() => this.#openings.delete(slot));
+          this.#openings.set(slot, own);
+          await abortable(own, scope.signal);
+        } else {
+          const cancel = clock.after(leftMs, () => scope.abort(notOpened(slot)));
+          await abortable(others, scope.signal).then(cancel, cancel);
+        }
+      }
+    } finally {
+      scope.close();
+    }
+  }
+  /** Tries to open a row. A row that is not taken has no keys, and expires. */
+  async #open(slot, key, timeoutMs) {
+    const { clock, random, store } = this.context;
+    const row = {
+      id: random.bytes(SESSION_ID_BYTES),
+      key,
+      renewedMs: clock.monotonicMs()
+    };
+    const options = {
+      ttlMs: this.#ttlMs,
+      timeoutMs,
+      signal: this.#lease.ended
+    };
+    const { outcome } = await store.send(OperationKind.OPEN_SESSION, row, options).catch((error) => {
+      const isInDoubt = error instanceof KvError && error.code === "outcome-unknown";
+      throw isInDoubt && error.cause instanceof KvError ? error.cause : error;
+    });
+    if (outcome === "not-found" || clock.monotonicMs() - row.renewedMs > this.#ttlMs / 2) return;
+    this.#rows.set(slot, row);
+    if (row.renewedMs < this.#startMs) this.#extend();
+  }
+  async #renew() {
+    const { clock, store } = this.context;
+    const startMs = clock.monotonicMs();
+    const options = {
+      ttlMs: this.#ttlMs,
+      timeoutMs: this.#ttlMs,
+      signal: this.#lease.ended
+    };
+    await Promise.all(Array.from(this.#rows, async ([slot, row]) => {
+      const { outcome } = await store.send(OperationKind.RENEW_SESSION, row, options);
+      if (outcome === "not-found") this.#lease.lose(`it has expired in slot ${slot}`);
+      else row.renewedMs = Math.max(row.renewedMs, startMs);
+    }));
+    this.#extend();
+  }
+  #extend() {
+    const renewals = Array.from(this.#rows.values(), ({ renewedMs }) => renewedMs);
+    this.#startMs = Math.min(this.context.clock.monotonicMs(), ...renewals);
+    this.#lease.extend(this.#startMs);
+  }
+  async #closeRows() {
+    const { closing, log, store } = this.context;
+    const close = (row) => store.send(OperationKind.CLOSE_SESSION, row, {});
+    const results = await Promise.allSettled(Array.from(this.#rows.values(), close));
+    const failure = results.find((result) => result.status === "rejected");
+    if (failure === void 0 || closing.aborted) return;
+    const fields = {
+      error: messageOf(failure.reason)
+    };
+    log("warn", "could not close a session; its keys may stay until its TTL expires", fields);
+  }
+};
+function notOpened(slot) {
+  const why = `slot ${slot} has not opened the session in time: see kv status, or choose a longer TTL`;
+  return new KvError("unavailable", `${why}. Nothing was done`, {
+    slot
+  });
+}
+
 // core/client/snapshot/cut.ts
 var SLACK_MS = 1e3;
 async function findCut({ clock, random, transport }, ring, holdMs, isPatient) {
@@ -17687,7 +18208,7 @@ var Mirror = class {
   #apply(slot, news, throughLsn = Infinity) {
     const { sink } = this;
     const put = (entry) => {
-      if (entry.space === void 0 && isTicket(entry.key)) return;
+      if (isTicket(entry.key) && isDatabase(spaceOf(entry))) return;
       if (entry.isKept) sink.continuity.keep(slot, spaceOf(entry), entry.key, entry.version);
       else sink.put(slot, rowOf(entry));
     };
@@ -18355,6 +18876,8 @@ var Watch = class {
     this.#cleanups.push(onAbort(signal, closed), onAbort(this.signal, () => void this.return()));
     source.wait(timeoutMs).then((ring) => {
       if (this.#state === "ended") return;
+      const obstacle = databaseObstacle(ring, this.context.db ?? 0);
+      if (obstacle !== void 0) return this.#fail(obstacle);
       this.#slots = new Map(Array.from(this.target.slotsOf(ring), (slot) => [
         slot,
         unlisted2(slot, 0)
@@ -18368,6 +18891,7 @@ var Watch = class {
   #resume(ring, text) {
     checkLevel(ring, "a resumable watch");
     this.#clusterId = ring.clusterId;
+    this.#cleanups.push(this.context.clock.every(CHECK_PERIOD_MS2, () => this.#deliver()));
     if (text === "") return this.#reset("no-cursor");
     const { clusterId, positions } = cursorFromText(text, this.target);
     const hasSameSlots = positions.map(([slot]) => slot).join() === [
@@ -18464,10 +18988,14 @@ var Watch = class {
     }
   }
   #send({ stream, acknowledged }, places) {
-    const { range, db, cursor: cursor2 } = this.target;
-    const typed = db === void 0 ? {} : {
-      db,
-      types: true
+    const { range, db, types, cursor: cursor2 } = this.target;
+    const typed = {
+      ...db !== 0 && {
+        db
+      },
+      ...types && {
+        types
+      }
     };
     const resumable = cursor2 === void 0 ? {} : {
       resumable: true
@@ -18595,14 +19123,16 @@ var Watch = class {
     }
     this.#deliver();
   }
-  #take(watched, place, { refused, changes, stretch, isUpToDate }) {
+  #take(watched, place, news) {
+    const { refused, changes, stretch, resumption, isUpToDate } = news;
     if (refused !== void 0) {
       watched.feed = void 0;
       void this.context.source.ask();
       return this.#interrupted(errorFromDetail(refused));
     }
+    if (resumption?.isContained === false) return this.#reset("other-history");
     if (this.#isResumed && stretch !== void 0) return this.#reset("too-old");
-    watched.isUpToDate = isUpToDate === true;
+    watched.hasCaughtUp ||= isUpToDate === true;
     const before = watched.place;
     watched.place = {
       ...place,
@@ -18678,7 +19208,7 @@ var Watch = class {
     if (!this.#isListed) return false;
     if (this.#isResumed && ![
       ...this.#slots.values()
-    ].every(({ isUpToDate }) => isUpToDate)) return false;
+    ].every(({ hasCaughtUp }) => hasCaughtUp)) return false;
     this.#changes.push({
       type: "ready"
     });
@@ -18704,7 +19234,7 @@ function unlisted2(slot, asking) {
     feed: void 0,
     versions: /* @__PURE__ */ new Map(),
     highest: "",
-    isUpToDate: false
+    hasCaughtUp: false
   };
 }
 
@@ -18720,6 +19250,7 @@ function createClient(options) {
 }
 var KvClient = class {
   options;
+  db;
   #source;
   #dispatcher;
   #locks;
@@ -18740,6 +19271,14 @@ var KvClient = class {
     this.#watchWarningMs = -Infinity;
     this.databases = {
       browse: (db, prefix, options2 = {}) => this.#scoped(options2, (context) => browse(context, checkedDatabase(db), boundOf(prefix, "the prefix"), options2)),
+      list: (db, prefix, options2) => this.#list(checkedDatabase(db), prefix, {
+        ...options2,
+        collections: true
+      }),
+      count: (db, prefix, options2) => this.#scoped(options2, (context) => count({
+        ...context,
+        db: checkedDatabase(db)
+      }, rangeOfPrefix(prefix))),
       scan: (request, options2) => this.#scoped(options2, (context) => scan(context, request)),
       sizes: (request, options2) => this.#scoped(options2, (context) => sizes(context, request)),
       indexes: (key, options2) => this.#scoped(options2, (context) => indexes(context, key)),
@@ -18747,13 +19286,15 @@ var KvClient = class {
       cursor: (address, request, options2) => this.#scoped(options2, (context) => cursor(context, address, request)),
       usage: (options2) => this.#scoped(options2, (context) => usage(context, options2?.withRunningTimes)),
       killScripts: (options2) => this.#scoped(options2, killScripts),
-      pauseExpiry: (durationMs, options2) => this.#scoped(options2, (context) => pauseExpiry(context, durationMs)),
+      pauseExpiry: (durationMs, options2) => this.#scoped(options2, (context) => pauseExpiry(context, durationMs, options2?.holdsReads)),
       describe: (db, key, options2 = {}) => this.#scoped(options2, (context) => describe(context, checkedDatabase(db), boundOf(key, "the key"), options2)),
       watch: (db, what, options2) => this.#plainWatch(what, options2, {
-        db: checkedDatabase(db)
+        db: checkedDatabase(db),
+        types: true
       })
     };
     const { clock, random, log } = options;
+    this.db = checkedDatabase(options.db ?? 0);
     this.#timeoutMs = checkedTimeoutMs(options.timeoutMs ?? TIMEOUT_MS);
     this.#source = new RingSource(options);
     this.#dispatcher = new Dispatcher(options, this.#source);
@@ -18837,6 +19378,9 @@ var KvClient = class {
     return this.#unlessFull(() => writeAll(entries.map(put), "writing"));
   }
   list(prefix, options = {}) {
+    return this.#list(this.db, prefix, options);
+  }
+  #list(db, prefix, options) {
     const { after, limit = Infinity, reverse = false } = options;
     const { keysOnly = false, partial = false, collections = false, roots = false } = options;
     if (!(limit >= 0)) throw new KvError("invalid", `limit ${limit} is not a number of keys`);
@@ -18850,12 +19394,16 @@ var KvClient = class {
       roots,
       reverse,
       takesPartialCopy: options.takesPartialCopy,
+      withoutSessions: options.withoutSessions,
       hides: isTicket
     };
-    return list(this.#context(options), range, settings, options.signal);
+    return list({
+      ...this.#context(options),
+      db
+    }, range, settings, options.signal);
   }
   count(prefix, options) {
-    return this.#scoped(options, (context) => count(context, rangeOfPrefix(prefix)));
+    return this.databases.count(this.db, prefix, options);
   }
   deleteAll(prefix, options) {
     const deleteThem = ({ clock, signal, timeoutMs }) => {
@@ -18880,10 +19428,13 @@ var KvClient = class {
     return this.#scoped(options, (context) => fill(context, rows));
   }
   watch(what, options) {
-    return this.#plainWatch(what, options, {});
+    return this.#plainWatch(what, options, {
+      db: this.db
+    });
   }
   resumeWatch(what, cursor2, options) {
     return this.#watch(what, options, {
+      db: this.db,
       cursor: cursor2
     });
   }
@@ -18934,6 +19485,23 @@ var KvClient = class {
       ...options,
       timeoutMs: this.#timeoutOf(options)
     });
+  }
+  async session(options = {}) {
+    const { clock, random, log } = this.options;
+    checkSessionTtl(options.ttlMs);
+    const ring = await this.#scoped(options, waitForRing);
+    checkLevel(ring, "a session");
+    const context = {
+      clock,
+      random,
+      log,
+      store: this.#sessionStore(),
+      closing: this.#closing.signal
+    };
+    return new ClientSession({
+      ...context,
+      layout: ring.settings
+    }, options.ttlMs);
   }
   ring(options) {
     const ring = this.#source.wait(this.#timeoutOf(options));
@@ -18996,15 +19564,25 @@ var KvClient = class {
       }
     };
   }
+  /** Returns the operations that sessions use. All but the put bypass the in-flight limit, as those of locks do. */
+  #sessionStore() {
+    return {
+      put: (id, key, value, options) => this.#unlessFull(() => this.#run(OperationKind.PUT, key, value, options, false, id)),
+      send: (kind, { id, key }, options) => this.#run(kind, key, NO_VALUE2, options, false, id),
+      timeoutOf: (options) => this.#timeoutOf(options)
+    };
+  }
   #context(options, signal = this.#closing.signal) {
     const { clock, random, transport } = this.options;
+    const timeoutMs = this.#timeoutOf(options);
     return {
       clock,
       random,
       transport,
       source: this.#source,
+      db: this.db,
       signal,
-      timeoutMs: this.#timeoutOf(options)
+      timeoutMs
     };
   }
   /** Runs `work` with a signal that aborts with the caller's, or when the client is closed. */
@@ -19049,7 +19627,7 @@ var KvClient = class {
    * Checks the arguments, starts one operation, and resolves with its result. `T` is the result type of this kind of
    * operation.
    */
-  #run(kind, key, value, options, isLock = false) {
+  #run(kind, key, value, options, isLock = false, session) {
     const signal = options?.signal;
     let operation;
     const result = new Promise((resolve, reject) => {
@@ -19066,6 +19644,8 @@ var KvClient = class {
       const ids = isRead ? void 0 : this.#dispatcher.ids;
       operation = new Operation2(kind, keyBytes, bytes, condition, ttlMs, timeoutMs, deadlineMs, ids, resolve, reject);
       operation.isLock = isLock;
+      operation.session = session;
+      operation.db = this.db;
       this.#dispatcher.start(operation);
     });
     if (signal === void 0 || signal === this.#closing.signal) return result;
@@ -19100,10 +19680,6 @@ function rangeAfter({ from, until }, key, isReverse) {
     until: until.length === 0 || Buffer.compare(end2, until) < 0 ? end2 : until
   };
 }
-function checkedDatabase(db) {
-  if (db === db >>> 0) return db;
-  throw new KvError("invalid", `${db} is not the number of a database`);
-}
 function checkedTimeoutMs(timeoutMs) {
   if (timeoutMs > 0 && Number.isFinite(timeoutMs)) return Math.min(Math.ceil(timeoutMs), TIMEOUT_MS_MAX);
   throw new KvError("invalid", `timeoutMs ${timeoutMs} is not a finite number of milliseconds above 0`);
@@ -19132,14 +19708,13 @@ async function allSettled(promises) {
 }
 
 // core/client/open.ts
-function openClient(addresses, { clock = systemClock, log, certificates, token: given = environment("KV_TOKEN"), password, serverToken, loader, ...others }, transportWith) {
+function openClient(addresses, { clock = systemClock, log, certificates, token: given = environment("KV_TOKEN"), passwordToken, serverToken, loader, ...others }, transportWith) {
   const token = given === void 0 ? void 0 : parseToken(given);
   if (token !== void 0 && certificates === void 0) {
     throw new KvError("invalid", "a token needs encryption: set KV_TLS to the directory with ca.crt, or unset KV_TOKEN");
   }
-  const passwordToken = tokenOfPassword(password ?? passwordOfEnvironment()) || NO_PASSWORD;
   const shown = (own) => loader === void 0 ? own : () => loaderToken(loader, own());
-  const plainToken = shown(() => serverToken?.() ?? passwordToken);
+  const plainToken = shown(() => serverToken?.() ?? (passwordToken || NO_PASSWORD));
   const transport = transportWith({
     clock,
     log,
@@ -19147,6 +19722,7 @@ function openClient(addresses, { clock = systemClock, log, certificates, token: 
     token: certificates === void 0 ? plainToken : shown(() => token),
     plainToken
   });
+  const asDefaultUser = () => actingToken(DEFAULT_USER, plainToken());
   return createClient({
     ...others,
     masters: clusterAddresses(addresses, certificates !== void 0),
@@ -19154,6 +19730,11 @@ function openClient(addresses, { clock = systemClock, log, certificates, token: 
     random: systemRandom,
     transport,
     log,
+    openAsDefaultUser: certificates ? void 0 : () => transportWith({
+      clock,
+      log,
+      token: asDefaultUser
+    }),
     closed: () => transport.close()
   });
 }
@@ -19165,11 +19746,11 @@ function parseToken(text) {
 }
 
 // core/tls/certificates.ts
-var import_node_crypto4 = require("node:crypto");
+var import_node_crypto3 = require("node:crypto");
 var import_node_fs2 = require("node:fs");
 
 // core/tls/chain.ts
-var import_node_crypto3 = require("node:crypto");
+var import_node_crypto2 = require("node:crypto");
 
 // core/tls/constraints.ts
 var import_node_buffer2 = require("node:buffer");
@@ -19440,7 +20021,7 @@ function asHostName(commonName) {
 
 // core/tls/signature.ts
 var import_node_buffer3 = require("node:buffer");
-var import_node_crypto2 = require("node:crypto");
+var import_node_crypto = require("node:crypto");
 var import_nist = require("@noble/curves/nist.js");
 var HASHES = /* @__PURE__ */ new Map([
   [
@@ -19496,23 +20077,23 @@ function isWeaklySigned({ signatureAlgorithm }) {
 }
 function isSignedBy(certificate, ca) {
   try {
-    return isSignedWith(certificate, new import_node_crypto2.X509Certificate(ca.der).publicKey);
+    return isSignedWith(certificate, new import_node_crypto.X509Certificate(ca.der).publicKey);
   } catch {
     return false;
   }
 }
 function isSignedWith({ signatureAlgorithm, signedPart, signature }, key) {
   if (signatureAlgorithm === OID.rsaPss) {
-    return Object.entries(PSS_SALT_BYTES).some(([hash2, saltLength]) => (0, import_node_crypto2.verify)(hash2, signedPart, {
+    return Object.entries(PSS_SALT_BYTES).some(([hash2, saltLength]) => (0, import_node_crypto.verify)(hash2, signedPart, {
       key,
-      padding: import_node_crypto2.constants.RSA_PKCS1_PSS_PADDING,
+      padding: import_node_crypto.constants.RSA_PKCS1_PSS_PADDING,
       saltLength
     }, signature));
   }
   const hash = HASHES.get(signatureAlgorithm);
   if (hash === void 0) return false;
   if (hash !== "sha256" || key.asymmetricKeyDetails?.namedCurve !== "secp521r1") {
-    return (0, import_node_crypto2.verify)(hash, signedPart, key, signature);
+    return (0, import_node_crypto.verify)(hash, signedPart, key, signature);
   }
   const { x = "", y = "" } = key.export({
     format: "jwk"
@@ -19522,7 +20103,7 @@ function isSignedWith({ signatureAlgorithm, signedPart, signature }, key) {
     import_node_buffer3.Buffer.from(x, "base64url"),
     import_node_buffer3.Buffer.from(y, "base64url")
   ]);
-  const digest = (0, import_node_crypto2.createHash)(hash).update(signedPart).digest();
+  const digest = (0, import_node_crypto.createHash)(hash).update(signedPart).digest();
   return import_nist.p521.verify(signature, digest, point, {
     format: "der",
     prehash: false,
@@ -19595,7 +20176,7 @@ function unsupportedIn(chain, trusted) {
 }
 function keyProblem({ der }) {
   try {
-    const { asymmetricKeyType: type, asymmetricKeyDetails: details } = new import_node_crypto3.X509Certificate(der).publicKey;
+    const { asymmetricKeyType: type, asymmetricKeyDetails: details } = new import_node_crypto2.X509Certificate(der).publicKey;
     if (type === "ed25519" || type === "ec" && CURVES.includes(details?.namedCurve ?? "")) return void 0;
     if (type === "rsa" && (details?.modulusLength ?? 0) >= RSA_BITS_MIN) return void 0;
   } catch {
@@ -19765,6 +20346,7 @@ var Listeners = class {
 // core/platform/trouble_types.ts
 var RETRIES_MS = 1e4;
 var WAIT_MS = 5e3;
+var REMEMBERED_MS = 6e5;
 var DAY_MS = 864e5;
 var CHECK_DISK = "check the free space and the free inodes of that disk, and the limit of open files";
 var TROUBLE_TYPES = {
@@ -19844,6 +20426,31 @@ var TROUBLE_TYPES = {
     todo: 'remove the cause, or set save "" if nothing reads that file. kv itself has all writes, and keeps trying',
     graceMs: RETRIES_MS,
     quietMs: WAIT_MS
+  },
+  "small-disk": {
+    kind: "disks",
+    weight: "note",
+    level: "warn",
+    what: "the disk is too small for maxmemory",
+    todo: "free some space, enlarge the volume, or lower maxmemory",
+    graceMs: 0
+  },
+  "refused-slot": {
+    kind: "replicas",
+    weight: "degraded",
+    level: "warn",
+    what: "a follower keeps refusing a slot, so its replica does not catch up",
+    todo: "remove the cause at that follower. The owner asks it again within a minute",
+    graceMs: 0,
+    lapseMs: 9 * RETRIES_MS
+  },
+  "spool-overrun": {
+    kind: "replicas",
+    weight: "note",
+    level: "warn",
+    what: "the writes during a snapshot did not fit in the spool, so further snapshots follow",
+    todo: "free some disk space, or raise spoolBytesMax",
+    graceMs: 0
   },
   "quarantine": {
     kind: "replicas",
@@ -20005,6 +20612,36 @@ var TROUBLE_TYPES = {
     what: "a part of kv cannot be loaded, so the commands that need it fail",
     todo: "restart this server, and keep cleaners away from the directory that this names",
     graceMs: 0
+  },
+  "threads": {
+    kind: "servers",
+    weight: "note",
+    level: "error",
+    what: "a thread could not be started, so large commands fail",
+    todo: "check the server's limits of memory and of threads, such as ulimit -u and TasksMax",
+    graceMs: 0,
+    // Only the next large command shows whether it lasts.
+    lapseMs: REMEMBERED_MS
+  },
+  "busy-memory": {
+    kind: "memory",
+    weight: "note",
+    level: "warn",
+    what: "commands and replies fill the memory budget, so large ones wait",
+    todo: "if that lasts, add memory (memoryBytesMax)",
+    graceMs: 12 * RETRIES_MS,
+    lapseMs: 6 * RETRIES_MS,
+    logPeriodMs: 6 * RETRIES_MS
+  },
+  "refused-node": {
+    kind: "servers",
+    weight: "note",
+    level: "warn",
+    what: "a node was refused, and has stopped",
+    todo: "correct what this names, or stop starting that node",
+    graceMs: 0,
+    // A supervisor starts the node again within this time.
+    lapseMs: REMEMBERED_MS
   },
   "maxmemory-directives": {
     kind: "servers",
@@ -20350,8 +20987,8 @@ var Certificates = class {
   #verify(files) {
     const { pems, trusted, own: [leaf, ...intermediates] } = files;
     if (leaf !== void 0) {
-      const certificate = this.#decoded("cert", () => new import_node_crypto4.X509Certificate(leaf.der));
-      if (!this.#decoded("key", () => certificate.checkPrivateKey((0, import_node_crypto4.createPrivateKey)(pems.key)))) {
+      const certificate = this.#decoded("cert", () => new import_node_crypto3.X509Certificate(leaf.der));
+      if (!this.#decoded("key", () => certificate.checkPrivateKey((0, import_node_crypto3.createPrivateKey)(pems.key)))) {
         const { cert, key } = CERTIFICATE_FILES;
         throw invalid3(`${key} in ${this.directory} does not match the first certificate in ${cert}`);
       }
@@ -20428,7 +21065,7 @@ var Certificates = class {
   }
 };
 function subjectOf({ own: [leaf] }) {
-  return (leaf && new import_node_crypto4.X509Certificate(leaf.der).subject)?.replaceAll("\n", ", ") ?? "";
+  return (leaf && new import_node_crypto3.X509Certificate(leaf.der).subject)?.replaceAll("\n", ", ") ?? "";
 }
 function dateOf(wallMs) {
   return new Date(wallMs).toISOString();
@@ -20438,6 +21075,26 @@ function invalid3(message) {
 }
 function certificatesIn(tls3, world, transition) {
   return tls3 === void 0 || tls3 === "off" ? void 0 : new Certificates(tls3, world, transition);
+}
+
+// core/platform/sha256.ts
+var import_node_crypto4 = require("node:crypto");
+function newSha256() {
+  return (0, import_node_crypto4.createHash)("sha256");
+}
+
+// core/platform/password_hash.ts
+function tokenOfClient(password = passwordOfEnvironment()) {
+  return tokenOfPassword(password);
+}
+function tokenOfPassword(password) {
+  return password && tokenOfBinaryPassword(binaryFromText(password));
+}
+function tokenOfBinaryPassword(password) {
+  return hashOfPassword(`kv token ${password}`);
+}
+function hashOfPassword(password) {
+  return newSha256().update(password, "latin1").digest("hex");
 }
 
 // core/rpc/channel.ts
@@ -21671,9 +22328,14 @@ function connect(addresses, options = {}) {
     const credentials2 = login && credentialsOf(login, certificates && {
       isServer: certificates.namesServer
     });
-    return openClient(addresses, {
+    const { password, ...rest } = {
       ...others,
-      ...credentials2,
+      ...credentials2
+    };
+    const passwordToken = tokenOfClient(password);
+    return openClient(addresses, {
+      ...rest,
+      passwordToken,
       log,
       certificates
     }, clientTransport);
@@ -21816,12 +22478,14 @@ var Namespace = class {
 // core/client/election.ts
 async function leaderOf(client, name, options) {
   const found = await client.get(name, options);
+  checkLevel(await client.ring(), "an election");
   return found && checkedLeader(name, found);
 }
 async function* leadersOf(client, name, options) {
   let isFirst2 = true;
   let token;
   for await (const change of client.watch(name, options)) {
+    if (isFirst2) checkLevel(await client.ring(), "an election");
     if (change.type === "gap" || change.type === "ready" && !isFirst2) continue;
     const leader = change.type === "put" ? checkedLeader(name, change) : void 0;
     if (isFirst2 || leader?.token !== token) yield leader;
@@ -21960,7 +22624,10 @@ var TYPES = {
   token: STRING,
   user: STRING,
   password: STRING,
-  db: NUMBER,
+  db: [
+    "a whole number from 0",
+    (value) => typeof value === "number" && value === value >>> 0
+  ],
   logLevel: [
     `one of ${LOG_LEVELS.join(", ")}`,
     (value) => LOG_LEVELS.includes(value)
@@ -22035,6 +22702,7 @@ var ACCEPTED = {
   resumeWatch: [
     "signal"
   ],
+  "the argument { prefix }": [],
   lock: [
     "ttlMs",
     "waitMs",
@@ -22048,6 +22716,15 @@ var ACCEPTED = {
   leader: CALL,
   watchLeader: [
     "signal"
+  ],
+  session: [
+    "ttlMs",
+    ...CALL
+  ],
+  "session.put": [
+    "ifAbsent",
+    "ifVersion",
+    ...CALL
   ]
 };
 var READS = [
@@ -22059,6 +22736,7 @@ var READS = [
   "count",
   "watch",
   "resumeWatch",
+  "the argument { prefix }",
   "leader",
   "watchLeader"
 ];
@@ -22076,6 +22754,9 @@ function checkedOptions(method, given, log) {
   }
   const source = given;
   const accepted = ACCEPTED[method];
+  if (isSignal(Object(source["session"]).lost)) {
+    throw invalid4(`${method} has no option "session", and will not ignore one: call session.put(key, value)`);
+  }
   for (const name in source) {
     if (!accepted.includes(name) && source[name] !== void 0) reportUnknown(method, name, log);
   }
@@ -22206,7 +22887,7 @@ var CLOSE_GRACE_MS = 1e3;
 var ConnectedKv = class {
   #client;
   /**
-   * The number of calls in flight, lists, watches and locks. While it is above 0, `#client` is defined unless `close`
+   * The number of calls in flight, lists, watches, locks and sessions. While it is above 0, `#client` is defined unless `close`
    * has dropped it.
    */
   #uses = 0;
@@ -22214,8 +22895,8 @@ var ConnectedKv = class {
   };
   #closing = new AbortController();
   #closed;
-  /** The pending cleanups of locks and their waiters, which may still have a key or ticket on the servers. */
-  #lockWork = /* @__PURE__ */ new Set();
+  /** The pending cleanups of sessions, locks and waiters, which may still have a key or ticket on the servers. */
+  #cleanups = /* @__PURE__ */ new Set();
   // These are private fields so that `console.log(kv)` shows none of them.
   #open;
   #namespace;
@@ -22238,12 +22919,15 @@ var ConnectedKv = class {
     const found = await this.#call(options, (client) => client.getMany(all.map(({ full }) => full), options));
     return found.map((each, i) => each && new Entry(all[i].name, each));
   }
-  async put(key, value, given) {
+  put(key, value, given) {
+    return this.#put(void 0, key, value, given);
+  }
+  async #put(session, key, value, given) {
     const { name, full } = this.#namespace.key(key);
-    const options = withCondition(this.#options("put", given));
+    const options = withCondition(this.#options(session === void 0 ? "put" : "session.put", given));
     checkNoTicket(full);
     const encoded2 = encodeValue(value);
-    return await this.#write(name, full, options, (client) => client.put(full, encoded2, options));
+    return await this.#write(name, full, options, (client) => (session ?? client).put(full, encoded2, options));
   }
   async delete(key, given) {
     const { name, full } = this.#namespace.key(key);
@@ -22260,7 +22944,7 @@ var ConnectedKv = class {
     const { full } = this.#namespace.key(key);
     const options = this.#options("ttl", given);
     if (full.length === 0) throw invalid4("the key is empty: a key has at least 1 byte");
-    const info = await this.#call(options, (client) => client.databases.describe(0, full, options));
+    const info = await this.#call(options, (client) => client.databases.describe(client.db, full, options));
     return info && (info.ttlMs ?? Infinity);
   }
   async expire(key, ttlMs, given) {
@@ -22275,10 +22959,13 @@ var ConnectedKv = class {
     checkNoTicket(full);
     return this.#write(name, full, options, async (client) => {
       const result = await client.expire(full, ttlMs, withCondition(options));
-      return result.outcome === "not-found" ? {
+      if (result.outcome === "updated" || result.present !== void 0) return result;
+      const found = result.version > 0 ? await client.databases.describe(client.db, full, options) : void 0;
+      return {
         ...result,
-        outcome: "condition-failed"
-      } : result;
+        outcome: "condition-failed",
+        version: found?.type === "string" ? result.version : 0
+      };
     });
   }
   async transact(work, given) {
@@ -22355,9 +23042,12 @@ var ConnectedKv = class {
   }
   #watched(what) {
     const isPrefix = tagOf(what) === "Object" && "prefix" in what;
-    return isPrefix ? {
-      prefix: this.#full(what.prefix, "the prefix")
-    } : this.#namespace.key(what).full;
+    if (!isPrefix) return this.#namespace.key(what).full;
+    const { prefix, ...others } = what;
+    this.#options("the argument { prefix }", others);
+    return {
+      prefix: this.#full(prefix, "the prefix")
+    };
   }
   /** Checks the arguments of a watch now, by `check`, and returns its events. The watch starts at the first `next`. */
   #follow(check) {
@@ -22451,6 +23141,25 @@ var ConnectedKv = class {
       scope.close();
     }
   }
+  async session(given) {
+    const options = this.#options("session", given);
+    return await this.#call(options, async (client) => {
+      const session = await client.session(options);
+      const end2 = this.#retain();
+      onAbort(session.lost, end2);
+      const close = async () => {
+        await this.#keepOpenFor(session.close());
+        end2();
+      };
+      const put = (key, value, given2) => this.#put(session, key, value, given2);
+      return {
+        put,
+        lost: session.lost,
+        close,
+        [Symbol.asyncDispose]: close
+      };
+    });
+  }
   close() {
     return this.#closed ??= this.#close();
   }
@@ -22459,11 +23168,11 @@ var ConnectedKv = class {
   }
   async #close() {
     this.#closing.abort(closedError());
-    if (this.#lockWork.size > 0) {
+    if (this.#cleanups.size > 0) {
       const grace = deferred();
       const cancel = this.#ports.clock.after(CLOSE_GRACE_MS, grace.resolve);
       await Promise.race([
-        Promise.all(this.#lockWork),
+        Promise.all(this.#cleanups),
         grace.promise
       ]);
       cancel();
@@ -22538,9 +23247,9 @@ var ConnectedKv = class {
   /** Keeps the internal client open until `work` resolves. `work` must never reject. */
   async #keepOpenFor(work) {
     const end2 = this.#retain();
-    this.#lockWork.add(work);
+    this.#cleanups.add(work);
     await work;
-    this.#lockWork.delete(work);
+    this.#cleanups.delete(work);
     end2();
   }
   #drop() {
@@ -22574,10 +23283,7 @@ function deferErrors(check) {
 // core/client/package.ts
 function connect2(addresses, options) {
   const checked = checkedOptions("connect", options, stderrLog("warn", "kv"));
-  const { prefix = "", db = 0, user, password, token, ...others } = checked;
-  if (db !== 0) {
-    throw invalid4(`this client works only on database 0, not ${db}: use the option prefix to keep data apart, or a Redis client`);
-  }
+  const { prefix = "", user, password, token, ...others } = checked;
   const named = addressList(addresses);
   const ports = {
     clock: systemClock,

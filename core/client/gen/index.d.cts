@@ -42,7 +42,7 @@ export interface ConnectOptions {
    * KV_REDIS_PASSWORD.
    */
   readonly password?: string;
-  /** The Redis database. This client works only on database 0, and refuses any other. */
+  /** The Redis database of all keys, locks and elections. Default: 0. */
   readonly db?: number;
   /** The least severe messages that the client writes to standard error. Default: "warn". */
   readonly logLevel?: "debug" | "info" | "warn" | "error";
@@ -142,7 +142,7 @@ export type Change =
  * cursor and all keys; the whole state follows, up to "ready".
  */
 export type WatchMark =
-  | { readonly type: "reset"; readonly reason: "no-cursor" | "too-old" | "other-cluster" }
+  | { readonly type: "reset"; readonly reason: "no-cursor" | "too-old" | "other-cluster" | "other-history" }
   | { readonly type: "cursor"; readonly cursor: string };
 
 /** A lock that is held until `release`, or the end of an `await using`. */
@@ -159,6 +159,19 @@ export interface Lock extends AsyncDisposable {
    * with its TTL.
    */
   release(): Promise<void>;
+}
+
+/** Keeps keys alive until `close`, or the end of an `await using`. */
+export interface Session extends AsyncDisposable {
+  /** Like {@link Kv.put}, and attaches the key to the session. Any other write of the key detaches it. */
+  put(key: Key, value: Value, options?: Write): Promise<Written>;
+  /** Aborts before a key expires, if the session could not be renewed in time, and when the client is closed. */
+  readonly lost: AbortSignal;
+  /**
+   * Deletes the attached keys, and never rejects. If the cluster cannot be reached, it logs a warning, and the keys expire
+   * with the session's TTL.
+   */
+  close(): Promise<void>;
 }
 
 /** The lead of an election, which lasts until `resign`, or the end of an `await using`. */
@@ -267,6 +280,9 @@ export interface Kv extends AsyncDisposable {
    */
   lock(name: string, options?: Call & Pick<Put, "ttlMs"> & { readonly waitMs?: number }): Promise<Lock>;
 
+  /** Opens a session, whose keys are gone within `ttlMs` (default: 10,000) after this program has crashed. */
+  session(options?: Call & Pick<Put, "ttlMs">): Promise<Session>;
+
   /** Stands in an election with a value, and resolves once it leads. Order and options are those of {@link lock}. */
   elect(name: string, value: Value, options?: Parameters<Kv["lock"]>[1]): Promise<Leadership>;
   /** The present leader of an election, or undefined if nobody leads. */
@@ -275,7 +291,7 @@ export interface Kv extends AsyncDisposable {
   watchLeader(name: string, options?: Pick<Call, "signal">): AsyncIterable<Leader | undefined>;
 
   /**
-   * Closes the client, and rejects all calls in flight. Held locks are no longer renewed, and expire. Without `close`,
+   * Closes the client, and rejects all calls in flight. Locks and sessions are no longer renewed, and expire. Without `close`,
    * the process can exit one second after its last call.
    */
   close(): Promise<void>;

@@ -1,17 +1,11 @@
 /** A lock that this client holds: a lease that it renews until the release. */
 
-import { onAbort } from "../abort.ts";
 import type { Lock, WriteResult } from "../api.ts";
-import { isPermanent } from "../operation.ts";
+import { Lease } from "../lease.ts";
 import { contentOf, holderOf } from "./content.ts";
 import type { Claim, LockContext } from "./store.ts";
-import { KvError, messageOf } from "../../platform/errors.ts";
-import type { Cancel } from "../../platform/ports.ts";
+import { messageOf } from "../../platform/errors.ts";
 
-const RENEWALS_PER_TTL = 3;
-/** The holder relies on this share of the TTL only: its clock and the slot's may run at different rates. */
-const SAFE_SHARE = 0.9;
-const RETRY_MS_MAX = 1000;
 /**
  * A version that no key has. A write with it as `ifVersion` always fails, and its reply reports the key's current
  * version.
@@ -21,15 +15,10 @@ export const NO_VERSION = Number.MAX_SAFE_INTEGER;
 /** A lock that this client holds. It renews the lock's TTL until the release, and signals `lost` if it cannot. */
 export class HeldLock implements Lock {
   readonly token: number;
-  readonly #lost = new AbortController();
-  readonly lost = this.#lost.signal;
-  /** Aborts at the release or loss, and with it a renewal in flight. */
-  readonly #ended = new AbortController();
+  readonly lost: AbortSignal;
+  readonly #lease: Lease;
   /** The key's version after the last acknowledged renewal. */
   #version: number;
-  #cancelRenewal: Cancel = () => {};
-  #cancelExpiry: Cancel = () => {};
-  #unsubscribe: Cancel = () => {};
   #releasing: Promise<void> | undefined;
 
   /**
@@ -46,12 +35,18 @@ export class HeldLock implements Lock {
     private readonly dequeued: Promise<void>,
   ) {
     this.token = this.#version = version;
-    this.#extend(startMs);
-    this.#unsubscribe = onAbort(context.closing, () => this.#lose("the client was closed"));
+    this.#lease = new Lease(
+      context,
+      `the lock ${JSON.stringify(claim.name)}`,
+      claim.ttlMs,
+      () => this.#renew(),
+    );
+    this.lost = this.#lease.lost;
+    this.#lease.extend(startMs);
   }
 
   release(): Promise<void> {
-    this.#end();
+    this.#lease.end();
     return this.#releasing ??= giveBack(this.context, this.claim, this.#version).then(() => this.dequeued);
   }
 
@@ -59,57 +54,20 @@ export class HeldLock implements Lock {
     return this.release();
   }
 
-  #end(): void {
-    this.#ended.abort();
-    this.#cancelRenewal();
-    this.#cancelExpiry();
-    this.#unsubscribe();
-  }
-
-  /** Restarts the timers of renewal and expiry for a lease that runs from `startMs`. */
-  #extend(startMs: number): void {
-    const { clock } = this.context;
-    const { ttlMs } = this.claim;
-    const elapsedMs = clock.monotonicMs() - startMs;
-    const expire = () => this.#lose("it could not be renewed within its TTL");
-    this.#cancelExpiry();
-    this.#cancelExpiry = clock.after(Math.max(0, SAFE_SHARE * ttlMs - elapsedMs), expire);
-    this.#renewIn(Math.max(0, ttlMs / RENEWALS_PER_TTL - elapsedMs));
-  }
-
-  #renewIn(delayMs: number): void {
-    this.#cancelRenewal = this.context.clock.after(delayMs, () => void this.#renew());
-  }
-
   async #renew(): Promise<void> {
     const { clock, store } = this.context;
     const { name, ttlMs } = this.claim;
-    const { signal } = this.#ended;
+    const lease = this.#lease;
     const startMs = clock.monotonicMs();
-    const options = { ifVersion: this.#version, ttlMs, timeoutMs: ttlMs, signal };
-    try {
-      const result = await store.put(name, contentOf(this.claim, this.token), options);
-      const isRenewed = result.outcome !== "condition-failed";
-      // An earlier renewal may have taken effect without an acknowledgement.
-      const version = isRenewed ? result.version : await ownVersion(this.context, this.claim, result);
-      if (signal.aborted) return;
-      if (version === undefined) return this.#lose("its key expired, or another client changed it");
-      this.#version = version;
-      if (isRenewed) this.#extend(startMs);
-      else this.#renewIn(0);
-    } catch (error) {
-      if (signal.aborted) return;
-      if (isPermanent(error)) this.#lose(error.message);
-      else this.#renewIn(Math.min(ttlMs / 10, RETRY_MS_MAX));
-    }
-  }
-
-  #lose(reason: string): void {
-    if (this.#ended.signal.aborted) return;
-    this.#end();
-    this.#lost.abort(
-      new KvError("refused", `the lock ${JSON.stringify(this.claim.name)} is lost: ${reason}`),
-    );
+    const options = { ifVersion: this.#version, ttlMs, timeoutMs: ttlMs, signal: lease.ended };
+    const result = await store.put(name, contentOf(this.claim, this.token), options);
+    const isRenewed = result.outcome !== "condition-failed";
+    // An earlier renewal may have taken effect without an acknowledgement.
+    const version = isRenewed ? result.version : await ownVersion(this.context, this.claim, result);
+    if (version === undefined) return lease.lose("its key expired, or another client changed it");
+    this.#version = version;
+    if (isRenewed) lease.extend(startMs);
+    else lease.renewIn(0);
   }
 }
 

@@ -22,6 +22,13 @@ import { isTicket, TICKET_MARKER, TICKET_SUFFIX_BYTES } from "../../ring/tickets
  * crashed waiter blocks the queue until its ticket expires.
  */
 const TTL_MS = { min: 1000, max: 5000 };
+/** A waiter that gives up sets this TTL before it deletes its ticket. The next one then knows that it has not had the lock. */
+const WITHDRAWN_TTL_MS = 1;
+
+/** Whether the entry is the ticket of a waiter that has given up, or is about to expire. */
+export function isWithdrawn({ key, ttlMs = Infinity }: Listed): boolean {
+  return isTicket(key) && ttlMs <= WITHDRAWN_TTL_MS;
+}
 
 /** One waiter's place in the queue for a lock. It is a key with a TTL, which `enter` writes and `leave` deletes. */
 export class Ticket {
@@ -65,6 +72,14 @@ export class Ticket {
       if (nearest === undefined || numberOf(entry) > numberOf(nearest)) nearest = entry;
     }
     return nearest?.key;
+  }
+
+  /** Leaves the queue without the lock. It never rejects. */
+  async withdraw(): Promise<void> {
+    if (this.#key === undefined) return await this.leave();
+    const options = { ttlMs: WITHDRAWN_TTL_MS, timeoutMs: Math.min(this.claim.timeoutMs, this.#ttlMs) };
+    // The empty value also moves the ticket to the end of the queue.
+    await Promise.all([this.context.store.put(this.#key, "", options).catch(() => {}), this.leave()]);
   }
 
   /** Leaves the queue. It never rejects, since a ticket that cannot be deleted expires soon. */

@@ -1,7 +1,7 @@
 /** The package's `Kv`: checks the arguments, calls the internal client, and keeps it open only while it is in use. */
 
 import { abortedError, closedError, deferred, onAbort, Scope } from "../abort.ts";
-import type { Client, LockOptions, WatchMark, WriteResult } from "../api.ts";
+import type { Client, LockOptions, Session, WatchMark, WriteResult } from "../api.ts";
 import { bytesOf } from "../arguments.ts";
 import { leaderOf, leadersOf } from "../election.ts";
 import type { Change, Kv, Lock, Transaction, Written } from "../package.d.ts";
@@ -15,7 +15,7 @@ import type { Cancel, World } from "../../platform/ports.ts";
 
 /** An idle client closes its connections after this time. They would keep the process alive. */
 const IDLE_MS = 1000;
-/** `close` gives lock waiters this long to leave their queues. */
+/** `close` gives the pending cleanups this long, such as a lock's waiters that leave their queue. */
 const CLOSE_GRACE_MS = 1000;
 
 /**
@@ -39,15 +39,15 @@ interface Followed<T> {
 export class ConnectedKv implements Kv {
   #client: Client | undefined;
   /**
-   * The number of calls in flight, lists, watches and locks. While it is above 0, `#client` is defined unless `close`
+   * The number of calls in flight, lists, watches, locks and sessions. While it is above 0, `#client` is defined unless `close`
    * has dropped it.
    */
   #uses = 0;
   #cancelIdle: Cancel = () => {};
   readonly #closing = new AbortController();
   #closed: Promise<void> | undefined;
-  /** The pending cleanups of locks and their waiters, which may still have a key or ticket on the servers. */
-  readonly #lockWork = new Set<Promise<void>>();
+  /** The pending cleanups of sessions, locks and waiters, which may still have a key or ticket on the servers. */
+  readonly #cleanups = new Set<Promise<void>>();
   // These are private fields so that `console.log(kv)` shows none of them.
   readonly #open: () => Client;
   readonly #namespace: Namespace;
@@ -74,12 +74,26 @@ export class ConnectedKv implements Kv {
     return found.map((each, i) => each && new Entry(all[i]!.name, each));
   }
 
-  async put(key: unknown, value: unknown, given?: unknown): Promise<Written> {
+  put(key: unknown, value: unknown, given?: unknown): Promise<Written> {
+    return this.#put(undefined, key, value, given);
+  }
+
+  async #put(
+    session: Session | undefined,
+    key: unknown,
+    value: unknown,
+    given: unknown,
+  ): Promise<Written> {
     const { name, full } = this.#namespace.key(key);
-    const options = withCondition(this.#options("put", given));
+    const options = withCondition(this.#options(session === undefined ? "put" : "session.put", given));
     checkNoTicket(full);
     const encoded = encodeValue(value);
-    return await this.#write(name, full, options, (client) => client.put(full, encoded, options));
+    return await this.#write(
+      name,
+      full,
+      options,
+      (client) => (session ?? client).put(full, encoded, options),
+    );
   }
 
   async delete(key: unknown, given?: unknown): Promise<Written> {
@@ -99,7 +113,7 @@ export class ConnectedKv implements Kv {
     const { full } = this.#namespace.key(key);
     const options = this.#options("ttl", given);
     if (full.length === 0) throw invalid("the key is empty: a key has at least 1 byte");
-    const info = await this.#call(options, (client) => client.databases.describe(0, full, options));
+    const info = await this.#call(options, (client) => client.databases.describe(client.db, full, options));
     return info && (info.ttlMs ?? Infinity);
   }
 
@@ -117,7 +131,16 @@ export class ConnectedKv implements Kv {
     checkNoTicket(full);
     return this.#write(name, full, options, async (client) => {
       const result = await client.expire(full, ttlMs, withCondition(options));
-      return result.outcome === "not-found" ? { ...result, outcome: "condition-failed" } : result;
+      if (result.outcome === "updated" || result.present !== undefined) return result;
+      // Only a string can be the `current` of the result. For another type, the version 0 keeps it from being read.
+      const found = result.version > 0
+        ? await client.databases.describe(client.db, full, options)
+        : undefined;
+      return {
+        ...result,
+        outcome: "condition-failed",
+        version: found?.type === "string" ? result.version : 0,
+      };
     });
   }
 
@@ -200,9 +223,10 @@ export class ConnectedKv implements Kv {
 
   #watched(what: unknown): Parameters<Client["watch"]>[0] {
     const isPrefix = tagOf(what) === "Object" && "prefix" in (what as object);
-    return isPrefix
-      ? { prefix: this.#full((what as { prefix: unknown }).prefix, "the prefix") }
-      : this.#namespace.key(what).full;
+    if (!isPrefix) return this.#namespace.key(what).full;
+    const { prefix, ...others } = what as { prefix: unknown };
+    this.#options("the argument { prefix }", others);
+    return { prefix: this.#full(prefix, "the prefix") };
   }
 
   /** Checks the arguments of a watch now, by `check`, and returns its events. The watch starts at the first `next`. */
@@ -286,6 +310,21 @@ export class ConnectedKv implements Kv {
     }
   }
 
+  async session(given?: unknown): Promise<Awaited<ReturnType<Kv["session"]>>> {
+    const options = this.#options("session", given);
+    return await this.#call(options, async (client) => {
+      const session = await client.session(options);
+      const end = this.#retain();
+      onAbort(session.lost, end);
+      const close = async () => {
+        await this.#keepOpenFor(session.close());
+        end();
+      };
+      const put = (key: unknown, value: unknown, given?: unknown) => this.#put(session, key, value, given);
+      return { put, lost: session.lost, close, [Symbol.asyncDispose]: close };
+    });
+  }
+
   close(): Promise<void> {
     return this.#closed ??= this.#close();
   }
@@ -296,10 +335,10 @@ export class ConnectedKv implements Kv {
 
   async #close(): Promise<void> {
     this.#closing.abort(closedError());
-    if (this.#lockWork.size > 0) {
+    if (this.#cleanups.size > 0) {
       const grace = deferred();
       const cancel = this.#ports.clock.after(CLOSE_GRACE_MS, grace.resolve);
-      await Promise.race([Promise.all(this.#lockWork), grace.promise]);
+      await Promise.race([Promise.all(this.#cleanups), grace.promise]);
       cancel();
     }
     this.#drop();
@@ -369,9 +408,9 @@ export class ConnectedKv implements Kv {
   /** Keeps the internal client open until `work` resolves. `work` must never reject. */
   async #keepOpenFor(work: Promise<void>): Promise<void> {
     const end = this.#retain();
-    this.#lockWork.add(work);
+    this.#cleanups.add(work);
     await work;
-    this.#lockWork.delete(work);
+    this.#cleanups.delete(work);
     end();
   }
 

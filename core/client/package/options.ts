@@ -59,7 +59,7 @@ const TYPES: Readonly<Record<keyof Options, Type>> = {
   token: STRING,
   user: STRING,
   password: STRING,
-  db: NUMBER,
+  db: ["a whole number from 0", (value) => typeof value === "number" && value === value >>> 0],
   logLevel: [`one of ${LOG_LEVELS.join(", ")}`, (value) => LOG_LEVELS.includes(value)],
   pingPeriodMs: ["a number above 0", (value) => typeof value === "number" && value > 0 && value < Infinity],
 };
@@ -84,10 +84,13 @@ const ACCEPTED = {
   deleteAll: CALL,
   watch: ["signal"],
   resumeWatch: ["signal"],
+  "the argument { prefix }": [],
   lock: ["ttlMs", "waitMs", ...CALL],
   elect: ["ttlMs", "waitMs", ...CALL],
   leader: CALL,
   watchLeader: ["signal"],
+  session: ["ttlMs", ...CALL],
+  "session.put": ["ifAbsent", "ifVersion", ...CALL],
 } as const satisfies Record<string, readonly (keyof Options)[]>;
 
 export type Method = keyof typeof ACCEPTED;
@@ -102,6 +105,7 @@ const READS: readonly Method[] = [
   "count",
   "watch",
   "resumeWatch",
+  "the argument { prefix }",
   "leader",
   "watchLeader",
 ];
@@ -132,6 +136,9 @@ export function checkedOptions(method: Method, given: unknown, log: Log): Option
   }
   const source = given as Record<string, unknown>;
   const accepted: readonly string[] = ACCEPTED[method];
+  if (isSignal(Object(source["session"]).lost)) {
+    throw invalid(`${method} has no option "session", and will not ignore one: call session.put(key, value)`);
+  }
   for (const name in source) {
     if (!accepted.includes(name) && source[name] !== undefined) reportUnknown(method, name, log);
   }

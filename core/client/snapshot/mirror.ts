@@ -9,7 +9,7 @@ import { readBinary } from "../../platform/bytes.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
 import { UNTAKEN_MAX } from "../../platform/limits.ts";
 import type { Address, Outgoing } from "../../platform/ports.ts";
-import { spaceWithNumber } from "../../platform/spaces.ts";
+import { isDatabase, spaceWithNumber } from "../../platform/spaces.ts";
 import { rangeOf } from "../../ring/keys.ts";
 import { ownerAddress, type Ring } from "../../ring/ring.ts";
 import { isTicket } from "../../ring/tickets.ts";
@@ -394,7 +394,7 @@ export class Mirror {
   #apply(slot: number, news: SlotNews, throughLsn = Infinity): void {
     const { sink } = this;
     const put = (entry: ListedEntry) => {
-      if (entry.space === undefined && isTicket(entry.key)) return;
+      if (isTicket(entry.key) && isDatabase(spaceOf(entry))) return;
       if (entry.isKept) sink.continuity!.keep(slot, spaceOf(entry), entry.key, entry.version);
       else sink.put(slot, rowOf(entry));
     };

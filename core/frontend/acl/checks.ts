@@ -27,7 +27,7 @@ export function rightsRefusal(
     // Such as PING and MULTI, which neither show nor change anything beyond the connection.
     const isHarmless = where === "here" && command.flags.includes("fast") && command.keys === undefined;
     if (isHarmless && session.transaction === undefined) return undefined;
-    session.link.failing?.();
+    session.link.events.failing?.();
     return tryAgain(trouble()).message;
   }
   const denial = rights.denialAhead(command, args);

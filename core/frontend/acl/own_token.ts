@@ -1,12 +1,7 @@
 /** The token of a trusted front end outside a server, such as `kv redis` without TLS. */
 
-import {
-  actingToken,
-  TOKEN_SEPARATOR,
-  TOKEN_WORDS_MAX,
-  tokenOfBinaryPassword,
-  tokenOfPassword,
-} from "../../platform/password.ts";
+import { actingToken, TOKEN_SEPARATOR, TOKEN_WORDS_MAX } from "../../platform/password.ts";
+import { tokenOfBinaryPassword, tokenOfPassword } from "../../platform/password_hash.ts";
 
 /**
  * The token with which a front end authenticates to the servers. It begins with the password that the front end was

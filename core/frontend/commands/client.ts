@@ -209,8 +209,9 @@ function pauseAt(server: Server, [timeout = "", mode = "all"]: Args): number {
  * Asks the owners to pause the expiry of keys. If they are unavailable, it still succeeds, so the clients are paused
  * anyway.
  */
-function pauseExpiry({ account }: ClientSession, durationMs: number): Promise<void> {
-  return account.client.databases.pauseExpiry(durationMs, BRIEFLY).catch(unlessUnavailable);
+function pauseExpiry({ account, server }: ClientSession, durationMs: number): Promise<void> {
+  const options = { ...BRIEFLY, holdsReads: server.paused === "all" };
+  return account.client.databases.pauseExpiry(durationMs, options).catch(unlessUnavailable);
 }
 
 async function pause(session: ClientSession, [, , ...words]: Args): Promise<Reply> {

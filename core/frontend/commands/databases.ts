@@ -19,12 +19,13 @@ import type { Ring } from "../../ring/ring.ts";
 import type { ScanReply, ScanRequest, SizesRequest } from "../../../proto/gen/kv/v1/databases.ts";
 
 /** The most keys that one request to an owner visits. */
-const PAGE_KEYS = 2000;
+export const PAGE_KEYS = 2000;
 /** The limit of a reply of KEYS: some five million names. */
 const REPLY_BYTES_MAX = 256 << 20;
 /** One call of SCAN returns no further keys once those in its reply reach this size. */
 const SCAN_BYTES = 16 << 20;
-const DIRECT_SCAN_KEYS = 50;
+/** The highest COUNT with which a SCAN tries the direct path, where it takes one turn. */
+const DIRECT_SCAN_KEYS = 1000;
 /** The default time without progress after which a command fails. */
 const TIMEOUT_MS = 5000;
 /** Client libraries send INFO when they connect, so it must not wait for a failover. */
@@ -213,7 +214,6 @@ function directly(session: ClientSession, args: Args, askOwners: () => Outcome):
   return readDirectly(session, unit, askOwners) ?? askOwners();
 }
 
-/** Runs a SCAN. Only one with a small COUNT tries the direct path, which looks each key up a second time. */
 function anyScan(session: ClientSession, args: Args): Outcome {
   parseCursor(args[1]!);
   const isShort = parseScanOptions(args.slice(2), true).count <= DIRECT_SCAN_KEYS;

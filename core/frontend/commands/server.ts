@@ -88,11 +88,12 @@ async function shutdown(session: ClientSession, args: Args): Promise<Encoded> {
     throw new CommandError("ERR a client cannot stop kv: send SIGTERM to the process");
   }
   if (options.includes("abort")) throw new CommandError("ERR No shutdown in progress.");
-  const wish = wishIn(options.join(" "));
+  let wish = wishIn(options.join(" "));
   try {
     // As in Redis, a part of the data must not replace the file that is being loaded.
     if (wish === "save" && session.server.loading === undefined) {
       await save(session.server, { shard: session.shard });
+      wish = "saved";
     }
   } catch (error) {
     if (!options.includes("force")) throw error;

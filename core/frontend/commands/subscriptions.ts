@@ -104,7 +104,7 @@ export async function resubscribing(session: ClientSession, change: () => void):
   try {
     for (const { topic, names } of before) await add(session, topic, names);
   } catch {
-    session.link.gap("the subscriptions could not be renewed for another user");
+    session.link.events.gap("the subscriptions could not be renewed for another user");
   }
 }
 

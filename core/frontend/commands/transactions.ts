@@ -37,7 +37,7 @@ const WATCH_BYTES_MAX = 16 << 20;
  * The longest reply of EXEC that is copied into one buffer. A longer one is sent as its commands' separate replies,
  * unless those are so short that one copy takes less memory.
  */
-const JOINED_BYTES_MAX = 1 << 20;
+export const JOINED_BYTES_MAX = 1 << 20;
 const PIECE_BYTES_MIN = 256;
 
 /**

@@ -10,7 +10,7 @@ import type { World } from "../../platform/ports.ts";
 /**
  * Where a front end runs, which decides what its clients could do while it hung.
  *
- * - `standalone`: in the only server. Nobody could write meanwhile, so it runs all that has arrived, as Redis does.
+ * - `standalone`: in the process that has all nodes. Nobody could write meanwhile, so it runs all that has arrived, as Redis does.
  * - `proxy`: apart from the nodes. It keeps the clients that still wait, and drops the commands of those that have left.
  * - `node`: in one of several nodes. Its clients may have gone on at another without closing their connections here.
  */

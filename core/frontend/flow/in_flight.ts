@@ -10,7 +10,7 @@ import type { Stall } from "../../router/backend.ts";
 
 /** A connection starts no command while it has this many in flight, or this many bytes of them. */
 export const IN_FLIGHT_MAX = 1000;
-const IN_FLIGHT_BYTES_MAX = 1 << 20;
+export const IN_FLIGHT_BYTES_MAX = 1 << 20;
 
 /** One connection's commands in flight. Each command that is passed to `started` is passed to `finished` once. */
 export class InFlight {

@@ -25,6 +25,8 @@ const OBSTRUCTED_MS_MAX = 250;
 const CHECK_ROUND_MS = 50;
 const CHECK_ROUNDS_MAX = 20;
 const MUCH_BYTES = 16 << 10;
+/** A place that was kept before a hang outlasts one that is shorter than this. The owners keep it for 3 s. */
+const PLACED_HANG_MS_MAX = 2500;
 /** The time that a closed socket gets to answer a reply with a reset. */
 const RESET_WAIT_MS = 500;
 /** TCP waits no longer than this between two retransmissions. */
@@ -64,6 +66,8 @@ export class Presence {
   #doubts = 0;
   /** The guard's count of hangs when CLIENT KILL dismissed the connection, or Infinity if it has not. */
   #hangsAtDismissal = Infinity;
+  /** Whether the place was sought before any doubt arose. The owners then decide if it outlasts a hang. */
+  #wasPlacedInTime = false;
   #isClosed = false;
 
   constructor(
@@ -106,6 +110,7 @@ export class Presence {
   ended(): void {
     this.server.hangGuard.readClocks();
     if (this.dependsOnEnd) this.link.abandon();
+    else this.#wasPlacedInTime = this.link.place === "kept";
   }
 
   /** Notes that the connection has left the sessions that the hang guard judges. Any later hang drops its commands. */
@@ -117,7 +122,7 @@ export class Presence {
   review(): void {
     if (!this.link.isEnded || this.#isClosed) return;
     const nowMs = this.server.world.clock.monotonicMs();
-    const hasStalled = this.#isInDoubt(nowMs) || this.#isOverdue(nowMs, "later");
+    const hasStalled = (this.#isInDoubt(nowMs) && !this.#keepsPlace) || this.#isOverdue(nowMs, "later");
     if (hasStalled && !this.#stillWaits) this.link.abandon();
     else if (hasStalled) this.#awaitReset();
   }
@@ -131,6 +136,10 @@ export class Presence {
       this.#resetWait = "over";
       if (!this.#isClosed) this.link.proceed();
     });
+  }
+
+  get #keepsPlace(): boolean {
+    return this.#wasPlacedInTime && this.link.place === "kept";
   }
 
   /** Whether the client waits for its commands although its input has ended. */
@@ -168,6 +177,7 @@ export class Presence {
 
   #hung(durationMs: number): void {
     if (this.link.isEnded) {
+      if (this.#keepsPlace && durationMs < PLACED_HANG_MS_MAX) return;
       // A half-closed connection sends nothing when its client gives up, as it may have in a long hang.
       if (durationMs >= LONG_HANG_MS || !this.#stillWaits) this.link.abandon();
       else this.#awaitReset();

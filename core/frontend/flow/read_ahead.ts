@@ -7,7 +7,7 @@ import type { Cancel } from "../../platform/ports.ts";
 import type { ByteStream } from "../../platform/sockets.ts";
 
 /** While its next command waits, a connection reads this far ahead. That is how it notices that its client has gone. */
-const READ_AHEAD_BYTES = 1 << 20;
+export const READ_AHEAD_BYTES = 1 << 20;
 /**
  * A connection reads beyond `READ_AHEAD_BYTES`, to see whether its client has closed, only while all requests together
  * take less than this share of `allRequestBytes`.

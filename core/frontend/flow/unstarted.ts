@@ -6,8 +6,8 @@ import type { ClientSession } from "../session.ts";
 import type { Args } from "../../keyspace/protocol/args.ts";
 import { hasArity } from "../../keyspace/redis/command.ts";
 
-/** More input than this is not looked through. In Redis too, other clients get ahead of the end of a long pipeline. */
-const BYTES_MAX = 256 << 10;
+/** More input than this is not looked through. It is more than a connection reads ahead while it makes progress. */
+const BYTES_MAX = 2 << 20;
 
 /**
  * Returns the calls, under their real names, of the open transaction and of all complete requests. Returns undefined

@@ -5,7 +5,8 @@ import type { Account } from "../command.ts";
 import { Permissions } from "../../acl/permissions.ts";
 import { userWith } from "../../acl/rules.ts";
 import { CommandError } from "../../keyspace/protocol/reply.ts";
-import { DEFAULT_USER, isPassword } from "../../platform/password.ts";
+import { DEFAULT_USER } from "../../platform/password.ts";
+import { isPassword } from "../../platform/password_hash.ts";
 import type { User } from "../../../proto/gen/kv/v1/ring.ts";
 
 /** The error for a command during the load. Some probes compare the whole text with that of Redis. */
@@ -20,7 +21,9 @@ export interface EarlyLogins {
    * users and passwords.
    */
   accepts(user: string, password: string): boolean;
-  /** Returns the user of this name, which is the default user or one whose login was accepted. */
+  /** Whether the server's own files have an enabled user of this name. The cluster may have further ones. */
+  knows(user: string): boolean;
+  /** Returns the user of this name, which is the default user, a known one, or one whose login was accepted. */
   userOf(name: string): User;
 }
 
@@ -32,8 +35,14 @@ export function loginsOfPassword(own: string | undefined): EarlyLogins {
   return {
     isNeeded: own !== undefined,
     accepts: (user, given) => user === DEFAULT_USER && own !== undefined && isPassword(given, own),
-    userOf: (name) => userWith(name, ["on", "~*", "&*", "+@all", "-@admin"]),
+    knows: () => false,
+    userOf: presumedUser,
   };
+}
+
+/** Stands in for a user whose rules only the cluster has. */
+function presumedUser(name: string): User {
+  return userWith(name, ["on", "~*", "&*", "+@all", "-@admin"]);
 }
 
 /** The progress of loading a file of Redis. Both fields are 0 if the server loads none. */
@@ -59,7 +68,7 @@ export interface LoadingOptions {
  * The account of a client that has connected while the server loads its data. It cannot reach the cluster. When the
  * load ends, the session logs in again, at the cluster.
  */
-class EarlyAccount implements Account {
+export class EarlyAccount implements Account {
   readonly name: string;
   readonly rights: Permissions;
   readonly isAdmin: boolean;
@@ -84,6 +93,17 @@ class EarlyAccount implements Account {
   }
 }
 
+/** The early account of a client whose certificate names its user. */
+export class CertifiedAccount extends EarlyAccount {
+  /**
+   * @param names the names in the certificate, for the later login at the cluster
+   * @param isKnown whether the server's own files have the user. Otherwise its rules are only presumed.
+   */
+  constructor(user: User, readonly names: readonly string[], readonly isKnown: boolean) {
+    super(user, undefined);
+  }
+}
+
 export class LoadingAccounts implements Accounts {
   readonly anonymous: EarlyAccount | undefined;
   readonly needsLogin: boolean;
@@ -99,6 +119,7 @@ export class LoadingAccounts implements Accounts {
    * may only run the commands of a handshake meanwhile.
    */
   vouchesFor(account: Account): boolean {
+    if (account instanceof CertifiedAccount) return account.isKnown;
     const { isOn, takesAnyPassword } = account.rights.acl;
     const isOpenToAll = isOn && takesAnyPassword && !this.options.hasUsers?.();
     return account !== this.anonymous || isOpenToAll;
@@ -120,6 +141,14 @@ export class LoadingAccounts implements Accounts {
     return Promise.resolve(
       logins.accepts(name, password) ? new EarlyAccount(logins.userOf(name), password) : undefined,
     );
+  }
+
+  /** Returns the account of a client whose certificate has these names, of which there is at least one. */
+  certified(names: readonly string[]): Account {
+    const { logins } = this.options;
+    const name = names.find((each) => logins.knows(each));
+    const user = name === undefined ? presumedUser(names[0]!) : logins.userOf(name);
+    return new CertifiedAccount(user, names, name !== undefined);
   }
 
   users(): Promise<never> {

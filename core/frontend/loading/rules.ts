@@ -1,6 +1,6 @@
 /** What becomes of a command while the server loads. Redis' flag `loading` decides whether it is refused. */
 
-import { LOADING } from "./accounts.ts";
+import { CertifiedAccount, LOADING } from "./accounts.ts";
 import { reportedFlags } from "../docs/hints.ts";
 import type { ClientSession, CommandRow, SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/protocol/args.ts";
@@ -28,11 +28,19 @@ export function loadingRefusal(
  */
 export function rowWhileLoading(session: ClientSession, row: CommandRow, args: Args): CommandRow | undefined {
   const { command } = row;
+  const isHandshake = command.group === "connection" || command.isDiscovery?.(session, args);
+  if (!isHandshake && mayLackLogin(session)) return undefined;
   if (session.server.sentinel.identity === "sentinel" || command.needsNoCluster?.(session, args)) return row;
   const local = LOCAL_PUBLISHING.get(command.name);
   const mayPublish = local !== undefined && hasOnlyLocalMessages(session) &&
     session.account.rights.mayUseChannel("publish", args[1]!);
   return mayPublish ? { where: "here", command: local } : undefined;
+}
+
+/** Whether the server demands a login, and the session's certificate may turn out to name no user. */
+function mayLackLogin(session: ClientSession): boolean {
+  if (!session.isAuthenticated || !session.server.accounts.needsLogin) return false;
+  return session.account instanceof CertifiedAccount && !session.account.isKnown;
 }
 
 /**
@@ -56,12 +64,12 @@ function publishHere({ server }: ClientSession, [name, channel = "", payload = "
   let receivers = 0;
   for (const { link, subscriptions } of server.sessions.values()) {
     if (subscriptions[topic].has(channel)) {
-      link.message(topic, channel, channel, payload);
+      link.events.message(topic, channel, channel, payload);
       receivers++;
     }
     for (const pattern of topic === "shard" ? [] : subscriptions.pattern) {
       if (!matchesGlob(pattern, channel)) continue;
-      link.message("pattern", pattern, channel, payload);
+      link.events.message("pattern", pattern, channel, payload);
       receivers++;
     }
   }

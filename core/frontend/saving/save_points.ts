@@ -26,6 +26,8 @@ export class SavePoints {
   readonly #trouble: Trouble;
   /** The number of successful saves at the last check, and the monotonic time from which the save points count. */
   #since: { readonly count: number; readonly atMs: number };
+  /** Whether the last stop has left its save out. Every point is then due until there has been one. */
+  readonly #beganOverdue: boolean;
   #triedMs = -Infinity;
   #warnedMs = -Infinity;
 
@@ -39,6 +41,7 @@ export class SavePoints {
     this.#saves = server.shared(Saves);
     this.#trouble = new Trouble(server.world, "rdb-file");
     this.#since = { count: 0, atMs: clock.monotonicMs() };
+    this.#beganOverdue = server.process.dumpFile?.isSetAside === true;
     if (savedRows !== undefined) server.shared(Changes).saved ??= { rows: savedRows, items: 0, gaps: 0 };
     this.#stopChecks = clock.every(CHECK_PERIOD_MS, () => this.#check());
   }
@@ -54,7 +57,7 @@ export class SavePoints {
   savesAtStop(wish: SaveWish): boolean {
     const { parameters, process: { dumpFile } } = this.server;
     return dumpFile !== undefined &&
-      (wish === "default" ? parameters.get("save").length > 0 : wish === "save");
+      (wish === "default" ? parameters.get("save").length > 0 : wish !== "nosave");
   }
 
   /**
@@ -86,7 +89,8 @@ export class SavePoints {
     if (count !== this.#since.count) this.#since = { count, atMs: last!.endedMs };
     if (!hasFailed || parameters.get("save").length === 0) this.#trouble.resolve();
     const point = pointsOf(parameters.get("save")).find(({ seconds, changesMin }) =>
-      changes >= changesMin && nowMs - this.#since.atMs >= 1000 * seconds
+      (this.#beganOverdue && count === 0) ||
+      (changes >= changesMin && nowMs - this.#since.atMs >= 1000 * seconds)
     );
     if (point === undefined || (hasFailed && nowMs - this.#triedMs < RETRY_MS)) return;
     if (last !== undefined && nowMs - last.endedMs < REST_FACTOR * last.tookMs) {

@@ -70,7 +70,11 @@ export interface SentinelOptions {
 
 /** A connection of the front end. */
 interface Client extends Subscriber {
-  readonly link: Subscriber["link"] & Way & Pick<LaneListener, "message"> & { quit(): void; kill(): void };
+  readonly link: Subscriber["link"] & Way & {
+    readonly events: Pick<LaneListener, "message">;
+    quit(): void;
+    kill(): void;
+  };
 }
 
 export class Sentinel {
@@ -276,7 +280,7 @@ export class Sentinel {
     const isSwitch = channel === SWITCH_CHANNEL;
     const deliver = (topic: Topic, name: string) => {
       if (isSwitch) this.#switch?.noteTold(client);
-      link.message(topic, name, channel, textFor(link));
+      link.events.message(topic, name, channel, textFor(link));
     };
     if (subscriptions.channel.has(channel)) deliver("channel", channel);
     for (const pattern of subscriptions.pattern) {

@@ -5,7 +5,7 @@ import { dirname } from "node:path";
 import { newKeyPair, selfIssuer, signCertificate } from "./sign.ts";
 import { CERTIFICATE_FILES, SERVER_NAME } from "../../tls/certificates.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
-import { environment } from "../../platform/system.ts";
+import { environment, systemClock } from "../../platform/system.ts";
 import { chainOf, firstToExpire } from "../../tls/chain.ts";
 import { certificatesToPem, readCertificates, readPrivateKey } from "../../tls/pem.ts";
 import type { Certificate } from "../../tls/x509.ts";
@@ -65,7 +65,7 @@ export function nodeHolder(names: readonly string[]): Holder {
 export function issue(directory: string, holder: Holder, days: number): { path: string; notAfterMs: number } {
   const { privateKey: caKey, certificate, trusted } = readCa(directory);
   const caEndMs = firstToExpire(chainOf(certificate, [], trusted) ?? [certificate]).notAfterMs;
-  if (caEndMs <= Date.now()) {
+  if (caEndMs <= systemClock.wallMs()) {
     const what = `the CA in ${directory} expired on ${new Date(caEndMs).toISOString()}`;
     throw new KvError("invalid", `${what}: create a new one in another directory, with kv cert ca --dir`);
   }
@@ -121,7 +121,7 @@ function whereToFindCa(): string {
 
 /** Returns the validity period of a new certificate. It begins an hour ago, for machines whose clock is behind. */
 function validity(days: number, latestMs = Infinity): { notBeforeMs: number; notAfterMs: number } {
-  const nowMs = Date.now();
+  const nowMs = systemClock.wallMs();
   return { notBeforeMs: nowMs - HOUR_MS, notAfterMs: Math.min(latestMs, nowMs + days * DAY_MS) };
 }
 

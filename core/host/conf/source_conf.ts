@@ -3,6 +3,7 @@
 import type { Conf } from "../../frontend/config/parameters.ts";
 import type { SourceConf } from "../../remote/endpoint.ts";
 import { bloomDefaultsIn } from "../../remote/replicaof/bloom_defaults.ts";
+import { streamWindowIn } from "../../remote/replicaof/stream_defaults.ts";
 import { type Directive, directivesInFile } from "./syntax.ts";
 import { renamesOf } from "../../frontend/renames.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
@@ -12,9 +13,11 @@ import type { Renames } from "../../../proto/gen/kv/v1/redis.ts";
 export function sourceConfIn(path: string | undefined): SourceConf {
   if (path === undefined) return {};
   const directives = directivesInFile(path);
+  const lines = directives.map(({ name, values }) => [name, ...values]);
   return {
     renames: renamesIn(path, directives.filter(({ name }) => name === "rename-command")),
-    bloomDefaults: bloomDefaultsIn(directives.map(({ name, values }) => [name, ...values])),
+    bloomDefaults: bloomDefaultsIn(lines),
+    streamWindow: streamWindowIn(lines),
   };
 }
 
@@ -26,6 +29,7 @@ export function sourceConfOf(conf: Conf): SourceConf {
   return {
     renames: renamesOf(conf["rename-command"]),
     bloomDefaults: bloomDefaultsIn(parameters),
+    streamWindow: { seconds: conf["stream-idmp-duration"], count: conf["stream-idmp-maxsize"] },
   };
 }
 

@@ -7,12 +7,12 @@
 import { createServer, type Socket } from "node:net";
 import { NOT_READY } from "./sources.ts";
 import { messageOf } from "../../platform/errors.ts";
-import { stderrLog } from "../../platform/system.ts";
+import { stderrLog, systemClock } from "../../platform/system.ts";
 import { isAdmitted, keepAccepting, removeStaleSocket } from "../../rpc/listening.ts";
 import type { Messages } from "../messages.ts";
 
-/** How long a connection may be idle. */
-const IDLE_MS_MAX = 10_000;
+/** How long a connection may stay open. */
+const OPEN_MS_MAX = 10_000;
 
 type IsReady = () => Promise<boolean>;
 
@@ -57,7 +57,7 @@ async function listenAt(path: string): Promise<void> {
 /** Answers the first request, whatever it is, and closes the connection. */
 function answer(socket: Socket): void {
   if (!isAdmitted(socket, "other")) return;
-  socket.unref().setTimeout(IDLE_MS_MAX, () => socket.destroy());
+  socket.unref().once("close", systemClock.after(OPEN_MS_MAX, () => socket.destroy()));
   socket.once("data", async () => {
     const isReady = await reported?.().catch(() => false);
     socket.end(isReady ? "+ready\r\n" : `-${NOT_READY}\r\n`, () => socket.destroy());

@@ -11,6 +11,7 @@ import { KvError } from "../../platform/errors.ts";
 import { type Metric, textOf } from "../../platform/metrics.ts";
 import type { Access, Address } from "../../platform/ports.ts";
 import { looking } from "../../platform/assert.ts";
+import { systemClock } from "../../platform/system.ts";
 
 /** A server of this process. */
 export interface LocalServer {
@@ -91,12 +92,14 @@ const CHILD_TIMEOUT_MS = 2000;
 
 function childSource({ address, url }: ChildServer, certificates: Certificates | undefined): Source {
   const ask = async (method: "GET" | "HEAD", path: string, token = "") => {
+    const timeout = new AbortController();
+    const cancel = systemClock.after(CHILD_TIMEOUT_MS, () => timeout.abort());
     try {
       const options = {
         method,
         headers: { authorization: `Bearer ${token}` },
         agent: false,
-        signal: AbortSignal.timeout(CHILD_TIMEOUT_MS),
+        signal: timeout.signal,
       };
       const ca = certificates?.pems.ca;
       const request = ca === undefined ? http.request(url + path, options) : https.request(url + path, {
@@ -111,6 +114,8 @@ function childSource({ address, url }: ChildServer, certificates: Certificates |
       return { ok: response.statusCode === 200, text: await text(response) };
     } catch {
       return undefined;
+    } finally {
+      cancel();
     }
   };
   return {

@@ -11,10 +11,10 @@ import { probePort } from "./port_probe.ts";
 import { VoterLists } from "./voter_lists.ts";
 import { portBeside, redisPortBeside } from "../../platform/server_ports.ts";
 import type { Plan } from "../server/plan.ts";
-import { newKeyPair, selfIssuer, signCertificate } from "../ca/sign.ts";
 import { type ServerWorld, zookeeper } from "../world.ts";
 import { type EnsembleMember, type Properties, writeConfiguration } from "../zookeeper/configuration.ts";
 import { type JavaCommand, javaCommand } from "../zookeeper/java.ts";
+import { newQuorumCertificate } from "../zookeeper/quorum_certificate.ts";
 import type { Coordinator } from "../../coordination/coordinator.ts";
 import type { ZooKeeperOptions } from "../../coordination/zookeeper.ts";
 import { digestLogin } from "../../coordination/zookeeper_connection.ts";
@@ -23,7 +23,7 @@ import { secretOf } from "../../membership/secret_switch.ts";
 import type { LocalZooKeeper, QuorumCertificate, Setup, VoterList } from "../../membership/zookeeper.ts";
 import { isLoopback, joinAddress, splitAddress } from "../../platform/address.ts";
 import { KvError, messageOf, quietly } from "../../platform/errors.ts";
-import { tokenOfPassword } from "../../platform/password.ts";
+import { tokenOfPassword } from "../../platform/password_hash.ts";
 import type { Address, Clock } from "../../platform/ports.ts";
 import { sha1Hex } from "../../platform/sha1.ts";
 import { isFree } from "../../rpc/port_trial.ts";
@@ -77,13 +77,6 @@ const KNOWS_CERTIFICATES: Properties = {
 const DATA_PATH = "data/version-2";
 /** The timeout of a trial start of ZooKeeper. On an overloaded machine, Java is very slow to start. */
 const TRIAL_MS_MAX = 45_000;
-
-const QUORUM_NAME = "kv-quorum";
-/**
- * The validity period of the quorum's certificate. It is never renewed, and must be valid whatever the machines' clocks
- * say.
- */
-const QUORUM_VALIDITY = { notBeforeMs: 0, notAfterMs: Date.UTC(2200, 0) };
 
 /** The facts about the local ZooKeeper that are determined once, when kv starts. */
 interface Prepared {
@@ -327,12 +320,7 @@ export class JavaZooKeeper implements LocalZooKeeper {
   }
 
   newCertificate(): QuorumCertificate {
-    const keys = newKeyPair();
-    const request = { commonName: QUORUM_NAME, names: [QUORUM_NAME], publicKey: keys.publicKey };
-    return {
-      certificate: signCertificate({ ...request, ...QUORUM_VALIDITY }, selfIssuer(QUORUM_NAME, keys)),
-      key: keys.privateKey.export({ type: "pkcs8", format: "pem" }).toString(),
-    };
+    return newQuorumCertificate();
   }
 }
 

@@ -18,7 +18,8 @@ import { descriptors } from "../../platform/descriptors.ts";
 import { KvError } from "../../platform/errors.ts";
 import { type Metric, textOf } from "../../platform/metrics.ts";
 import type { Address, Cancel, Listener, Transport } from "../../platform/ports.ts";
-import { isPassword, passwordOfEnvironment } from "../../platform/password.ts";
+import { passwordOfEnvironment } from "../../platform/password.ts";
+import { isPassword } from "../../platform/password_hash.ts";
 import type { Sockets } from "../../platform/sockets.ts";
 import { environment, stderrLog, systemClock, systemRandom } from "../../platform/system.ts";
 import { containerBytes } from "../../platform/memory/container.ts";
@@ -32,6 +33,7 @@ import type { Placement } from "../../frontend/flow/hang_guard.ts";
 import { type EarlyLogins, type LoadProgress, loginsOfPassword } from "../../frontend/loading/accounts.ts";
 import { Readiness } from "../../frontend/topology/readiness.ts";
 import type { Conf } from "../../frontend/config/parameters.ts";
+import { portRulesOf } from "../../frontend/port_rules.ts";
 import { listsReplicas } from "../../frontend/topology/roles.ts";
 import { startSentinelPort } from "../../frontend/sentinel_port.ts";
 import type { ProcessFacts } from "../../frontend/session.ts";
@@ -52,6 +54,7 @@ import { KEEPALIVE_MS, type SocketOptions, tcpSockets } from "../../rpc/sockets.
 import type { ServerTransport } from "../../rpc/transport.ts";
 import { looking } from "../../platform/assert.ts";
 import type { Announcement } from "../../../proto/gen/kv/v1/kv.ts";
+import type { PortRules } from "../../../proto/gen/kv/v1/databases.ts";
 
 /** The most ports that the search for a free one tries. */
 const PORTS_TRIED_MAX = 1000;
@@ -83,6 +86,8 @@ export interface PortOptions {
   readonly hasOthers?: boolean;
   /** True if the port runs in the process of a `kv data` or `kv standby`. */
   readonly isInNode?: boolean;
+  /** True if all nodes run in this process, so that nobody can write while it hangs. */
+  readonly isOneProcess?: boolean;
   /** The credentials of the process, with which the front end logs in at the nodes. A proxy has none. */
   readonly credentials?: Credentials | undefined;
   readonly server?: ServerPort;
@@ -254,6 +259,11 @@ export class RedisPort {
     return { data, cluster: this.#isCluster ? cluster : undefined, sentinelPort, shards, keyspaceEvents };
   }
 
+  /** The rules of this port that also bind `kv call`. */
+  get rules(): PortRules {
+    return portRulesOf(this.#parameters, this.#listening?.paused ?? "none");
+  }
+
   /** Whether clients must log in, or undefined while that is not known. */
   get #needsLogin(): boolean | undefined {
     if (this.#listening !== undefined) return this.#listening.accounts.anonymous === undefined;
@@ -265,7 +275,7 @@ export class RedisPort {
   }
 
   get #placement(): Placement {
-    if (this.#isStandalone) return "standalone";
+    if (this.#isStandalone || this.options.isOneProcess) return "standalone";
     return this.options.hasOthers || this.options.isInNode ? "node" : "proxy";
   }
 

@@ -2,6 +2,7 @@
 
 import { basename, dirname } from "node:path";
 import { ifExists } from "../if_exists.ts";
+import { isDumpTombstone, leaveDumpTombstone, stalePathOf } from "./dump_tombstone.ts";
 import { keptPathOf } from "./kept_files.ts";
 import { KeyList } from "../../bulk/key_list.ts";
 import { isWrittenByKv, OWN_START_BYTES, RDB_SIGNATURE } from "../../bulk/redis_files.ts";
@@ -126,6 +127,23 @@ export class OwnDumpFile implements DumpFile {
     return quietly(() => isWrittenByKv(this.#start()) && Deno.statSync(this.path).mtime?.getTime()) || 0;
   }
 
+  get isSetAside(): boolean {
+    return isDumpTombstone(this.path);
+  }
+
+  /**
+   * Moves the file aside, so that Redis cannot start on it. Resolves with its new path, or with undefined if Redis would
+   * not load it anyway.
+   */
+  async setAside(): Promise<string | undefined> {
+    const start = this.#start();
+    if (!RDB_SIGNATURE.test(start)) return undefined;
+    this.#removeStale();
+    const keptAt = await this.#keep(isWrittenByKv(start) ? stalePathOf(this.path) : undefined);
+    leaveDumpTombstone(this.path);
+    return keptAt;
+  }
+
   check(): void {
     if (this.#isAbsent || RDB_SIGNATURE.test(this.#start())) return;
     throw new KvError(
@@ -143,6 +161,7 @@ export class OwnDumpFile implements DumpFile {
       const keptAt = this.#isAbsent || isWrittenByKv(this.#start()) ? undefined : await this.#keep();
       await systemDisk.rename(this.#temporary, this.path);
       await systemDisk.syncDirectory(dirname(this.path));
+      this.#removeStale();
       // If this fails, the next start forgets the former file.
       await this.parts.replaced(digest).catch(() => {});
       return keptAt;
@@ -171,6 +190,10 @@ export class OwnDumpFile implements DumpFile {
     quietly(() => Deno.removeSync(this.#temporary));
   }
 
+  #removeStale(): void {
+    quietly(() => Deno.removeSync(stalePathOf(this.path)));
+  }
+
   get #temporary(): string {
     return `${dirname(this.path)}/temp-kv-${basename(this.path)}`;
   }
@@ -179,17 +202,16 @@ export class OwnDumpFile implements DumpFile {
    * Keeps the present file under a second name, and returns that name. A hard link ensures that a file exists under the
    * first name throughout.
    */
-  async #keep(): Promise<string> {
-    const keptAt = keptPathOf(this.path);
+  async #keep(keptAt = keptPathOf(this.path)): Promise<string> {
     // Some file systems have no hard links, and Linux refuses one to another user's file.
     await Deno.link(this.path, keptAt).catch(() => systemDisk.rename(this.path, keptAt));
     await systemDisk.syncDirectory(dirname(this.path));
     return keptAt;
   }
 
-  /** Whether the file is missing or empty, and so has nothing to keep. */
+  /** Whether the file is missing, empty or a tombstone, and so has nothing to keep. */
   get #isAbsent(): boolean {
-    return !ifExists(this.path, Deno.statSync)?.size;
+    return !ifExists(this.path, Deno.statSync)?.size || this.isSetAside;
   }
 
   /** Returns the first bytes of the file as a binary string, or "" if it cannot be read. */

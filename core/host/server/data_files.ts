@@ -2,6 +2,7 @@
 
 import { resolve } from "node:path";
 import { filesInLogDirectory, isTombstone, presentLog } from "./append_log.ts";
+import { isDumpTombstone } from "../redis/dump_tombstone.ts";
 import { bytesAt, filesOf, KnownFiles, type RedisFile, singleFile, statsOf } from "./known_files.ts";
 import { pathOf, type Plan } from "./plan.ts";
 import { KvError } from "../../platform/errors.ts";
@@ -67,7 +68,9 @@ function dataFiles(plan: Plan): RedisFile[] {
     path !== undefined
   );
   const others = filesOf(resolve(plan.conf.dir)).filter((path) => /\.(rdb|aof)$/.test(path));
-  const files = [...new Set([...named, ...others])].filter((path) => !isTombstone(path)).map(singleFile);
+  const files = [...new Set([...named, ...others])].filter((path) =>
+    !isTombstone(path) && !isDumpTombstone(path)
+  ).map(singleFile);
   const logs = pathOf(plan, "appenddirname");
   if (logs !== undefined && bytesAt(logs) > 0) {
     const log = presentLog(plan);

@@ -4,6 +4,11 @@ import { existsSync } from "@std/fs";
 import { resolve } from "node:path";
 import { poll, type ServerMode, ZooKeeperServer } from "./server.ts";
 import { javaCommand } from "./java.ts";
+import { newQuorumCertificate } from "./quorum_certificate.ts";
+import type { QuorumCertificate } from "../../membership/zookeeper.ts";
+import { bytesFromText } from "../../platform/bytes.ts";
+import { systemDisk } from "../../platform/disk.ts";
+import { replaceFileNow } from "../../platform/replace_file.ts";
 import { tighten } from "../../platform/private_files.ts";
 import { stderrLog } from "../../platform/system.ts";
 import { listenError } from "../../rpc/port_trial.ts";
@@ -25,7 +30,7 @@ export class EnsembleError extends Error {
 }
 
 /**
- * The ZooKeeper servers below one directory. That has `ensemble.json`, and subdirectories `1/`, `2/`, ... with each
+ * The ZooKeeper servers below one directory. That has `ensemble.json`, `quorum.json`, and subdirectories `1/`, `2/`, ... with each
  * server's configuration, data, log and PID.
  */
 export class Ensemble {
@@ -87,7 +92,8 @@ export class Ensemble {
     Deno.writeTextFileSync(`${this.directory}/ensemble.json`, JSON.stringify(this.shape) + "\n", {
       mode: 0o600,
     });
-    for (const server of wanted) server.start(await javaCommand(server.directory), this.servers);
+    const quorum = this.#quorumCertificate();
+    for (const server of wanted) server.start(await javaCommand(server.directory), this.servers, quorum);
     const ready = await poll(QUORUM_MS, async () => {
       for (const server of wanted) {
         if (!server.process) throw new EnsembleError(`server ${server.id} ended:\n${server.logTail()}`);
@@ -114,6 +120,19 @@ export class Ensemble {
   async leader(): Promise<number | undefined> {
     const place = (await this.modes()).findIndex((mode) => mode === "leader" || mode === "standalone");
     return place < 0 ? undefined : place + 1;
+  }
+
+  /**
+   * Returns the certificate for the quorum and election ports, and makes it at first use. A single server has no such
+   * ports. And servers that were started without a certificate could not talk to one that has it.
+   */
+  #quorumCertificate(): QuorumCertificate | undefined {
+    const path = `${this.directory}/quorum.json`;
+    if (existsSync(path)) return JSON.parse(Deno.readTextFileSync(path)) as QuorumCertificate;
+    if (this.servers.length === 1 || this.servers.some((server) => server.process)) return undefined;
+    const made = newQuorumCertificate();
+    replaceFileNow(systemDisk, this.directory, "quorum.json", bytesFromText(JSON.stringify(made)));
+    return made;
   }
 
   #expectFree(server: ZooKeeperServer): void {

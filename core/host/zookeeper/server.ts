@@ -4,6 +4,9 @@ import { existsSync } from "@std/fs";
 import { pemsIn, writeConfiguration } from "./configuration.ts";
 import { type JavaCommand, MissingError } from "./java.ts";
 import { purgingServer } from "./purge.ts";
+import type { QuorumCertificate } from "../../membership/zookeeper.ts";
+import type { Cancel } from "../../platform/ports.ts";
+import { systemClock } from "../../platform/system.ts";
 
 /** The state that a server reports; undefined if it does not serve. */
 export type ServerMode = "leader" | "follower" | "standalone" | undefined;
@@ -45,14 +48,15 @@ export class ZooKeeperServer {
   }
 
   /** Writes the configuration and starts the process, unless it runs. Does not wait until it serves. */
-  start(command: JavaCommand, peers: readonly ZooKeeperServer[]): void {
+  start(command: JavaCommand, peers: readonly ZooKeeperServer[], quorum?: QuorumCertificate): void {
     if (Deno.build.os !== "linux") {
       throw new MissingError(
         "kv starts ZooKeeper only on Linux, because it finds the servers in /proc. Start ZooKeeper yourself, and name it with --zk.",
       );
     }
     if (this.process) return;
-    const configuration = writeConfiguration(this, peers);
+    const { id, host, ports, directory, tls } = this;
+    const configuration = writeConfiguration({ id, host, ports, directory, tls, quorum }, peers);
     const [program, ...args] = purgingServer(command, configuration);
     const identity = startDetached(program!, args, this.logPath);
     Deno.writeTextFileSync(`${this.directory}/pid`, `${identity.pid} ${identity.startTicks}\n`, {
@@ -88,20 +92,20 @@ export class ZooKeeperServer {
   /** Sends one of ZooKeeper's four-letter commands. Resolves with the reply, or with "" if there is none. */
   async ask(word: "srvr" | "mntr"): Promise<string> {
     let connection: Deno.TcpConn | Deno.TlsConn | undefined;
-    let limit: ReturnType<typeof setTimeout> | undefined;
+    let cancelLimit: Cancel | undefined;
     try {
       const place = { hostname: this.host, port: this.clientPort };
       connection = this.tls === undefined
         ? await Deno.connect(place)
         : await connectEncrypted(place, this.tls);
       const open = connection;
-      limit = setTimeout(() => open.close(), ASK_MS);
+      cancelLimit = systemClock.after(ASK_MS, () => open.close());
       await open.write(new TextEncoder().encode(word));
       return await new Response(open.readable).text();
     } catch {
       return "";
     } finally {
-      clearTimeout(limit);
+      cancelLimit?.();
       closeQuietly(connection);
     }
   }
@@ -183,10 +187,10 @@ export function startDetached(program: string, args: readonly string[], log: str
 
 /** Calls `done` every 100 ms until it returns true. Resolves with false on timeout. */
 export async function poll(limitMs: number, done: () => boolean | Promise<boolean>): Promise<boolean> {
-  const endMs = performance.now() + limitMs;
+  const endMs = systemClock.monotonicMs() + limitMs;
   while (!(await done())) {
-    if (performance.now() > endMs) return false;
-    await new Promise((resolve) => setTimeout(resolve, 100));
+    if (systemClock.monotonicMs() > endMs) return false;
+    await systemClock.sleep(100);
   }
   return true;
 }

@@ -1,5 +1,6 @@
 /** The regular expressions of filters. RE2 matches in linear time, and its syntax is nearly that of the engine in Redis. */
 
+import { loadModule } from "../../platform/descriptors.ts";
 import type { RE2JS } from "re2js";
 import { bytesFromBinary } from "../../platform/bytes.ts";
 import { LazyLibrary } from "../library.ts";
@@ -7,7 +8,7 @@ import { unicodeClassesFuel, withUnicodeClasses } from "./unicode_classes.ts";
 import type { Surroundings } from "./surroundings.ts";
 import { FRAME_LENGTH, framedPattern, framedText, hasWordBoundary } from "./word_boundaries.ts";
 
-export const RE2 = new LazyLibrary("regular expression", () => import("re2js"));
+export const RE2 = new LazyLibrary("regular expression", () => loadModule(() => import("re2js")));
 
 /** The fuel of compiling: for each instruction, for each Unicode class, and for each wide range that ignores case. */
 const INSTRUCTION_FUEL = 4;

@@ -6,7 +6,7 @@ import { DEPTH_MAX, parse } from "./parser.ts";
 import { CLOSINGS, endOfItem, endOfString, JsonError, type Opening } from "./text.ts";
 
 /** An array, object or string with a longer text is reported item by item. */
-const SHORT_BYTES_MAX = 64 << 10;
+export const SHORT_BYTES_MAX = 64 << 10;
 const UNICODE_ESCAPE_BYTES = "\\u0000".length;
 /** The longest spelling of one character, which is a pair of escaped surrogates. */
 const CHARACTER_BYTES_MAX = 2 * UNICODE_ESCAPE_BYTES;

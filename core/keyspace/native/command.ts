@@ -43,8 +43,9 @@ export interface WriteArguments {
 /** What a write does, and what its client is told. */
 export interface Decision {
   readonly outcome: Outcome;
-  readonly effect: "store" | "delete" | "none";
-  /** The value to store, and its expiry time. Empty and 0 for the other effects. */
+  /** `store` replaces the key by a string. `retime` is for the other types: it keeps the key's row and pages. */
+  readonly effect: "store" | "retime" | "delete" | "none";
+  /** The value to store, which is empty for the other effects, and the expiry time of `store` and `retime`. */
   readonly value: Uint8Array;
   readonly expiresAtMs: number;
   /**
@@ -93,8 +94,18 @@ export interface TransactionCommand extends Row {
   readonly run?: undefined;
 }
 
+/**
+ * The command table's entry for an operation on a session's row. Its key only chooses the slot, and the caller needs the
+ * right to write it. `node/sessions.ts` runs it.
+ */
+export interface SessionCommand extends Row {
+  readonly access: "write";
+  readonly action: "open" | "renew" | "close";
+  readonly run?: undefined;
+}
+
 /** A row of the command table. */
-export type Command = ReadCommand | WriteCommand | TransactionCommand;
+export type Command = ReadCommand | WriteCommand | TransactionCommand | SessionCommand;
 
 const EMPTY = new Uint8Array(0);
 
@@ -106,6 +117,11 @@ export function store(
   reply?: Uint8Array,
 ): Decision {
   return { outcome, effect: "store", value, expiresAtMs, reply };
+}
+
+/** The decision to give a collection or a paged string another expiry time. */
+export function retime(outcome: Outcome, expiresAtMs: number): Decision {
+  return { outcome, effect: "retime", value: EMPTY, expiresAtMs, reply: undefined };
 }
 
 /** The decision to delete the key. */

@@ -13,6 +13,7 @@ import {
   keep,
   type KeyView,
   remove,
+  retime,
   store,
   type WriteArguments,
   type WriteView,
@@ -42,6 +43,19 @@ export const COMMANDS = {
     code: OperationKind.PUT_KEEPING_TTL,
     access: "write",
     run: putKeepingTtl,
+  },
+  "open-session": { name: "open-session", code: OperationKind.OPEN_SESSION, access: "write", action: "open" },
+  "renew-session": {
+    name: "renew-session",
+    code: OperationKind.RENEW_SESSION,
+    access: "write",
+    action: "renew",
+  },
+  "close-session": {
+    name: "close-session",
+    code: OperationKind.CLOSE_SESSION,
+    access: "write",
+    action: "close",
   },
 } as const satisfies Record<string, Command>;
 
@@ -93,13 +107,14 @@ function putKeepingTtl(view: WriteView, { value, condition, ttlMs }: WriteArgume
     : store(Outcome.UPDATED, value, view.expiresAtMs);
 }
 
-/** Stores the value again with another expiry. It needs the new version: backups skip a row whose version they have. */
+/** Stores the key's row again with another expiry. It needs the new version: backups skip a row whose version they have. */
 function expire(view: WriteView, { condition, ttlMs }: WriteArguments): Decision {
   if (!holds(condition, view)) return conditionFailed(view);
-  const value = view.version === 0 ? undefined : get(view);
-  return value === undefined
-    ? keep(Outcome.NOT_FOUND)
-    : store(Outcome.UPDATED, value, view.expiryAfter(ttlMs));
+  if (view.version === 0) return keep(Outcome.NOT_FOUND);
+  const expiresAtMs = view.expiryAfter(ttlMs);
+  return view.type === RowType.String
+    ? store(Outcome.UPDATED, view.value()!, expiresAtMs)
+    : retime(Outcome.UPDATED, expiresAtMs);
 }
 
 function del(view: WriteView, { condition }: WriteArguments): Decision {

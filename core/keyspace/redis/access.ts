@@ -7,6 +7,9 @@ import { wrongType } from "../protocol/errors.ts";
 import { discard } from "../tree/timers.ts";
 import { hasDeadlines, summaryOf } from "../tree/deadlines.ts";
 
+/** The approximate fuel for reading one key with a short value, and for reading and writing one. */
+export const KEY_FUEL = { read: 4, written: 7 } as const;
+
 /** The members of a {@link Session} that are needed to replace or delete a key. A native transaction has them too. */
 export type Database = Pick<Session, "rows" | "notify" | "db">;
 

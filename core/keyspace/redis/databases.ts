@@ -1,6 +1,6 @@
 /** The commands on whole databases, within a unit. Outside a script or MULTI, the front end runs the reads slot by slot. */
 
-import { type Databases, Refusal } from "../context.ts";
+import { type Databases, Refusal, type ScannedKeys } from "../context.ts";
 import { type Row, RowType, Space, TYPE_NAMES } from "../rows.ts";
 import type { Args } from "../protocol/args.ts";
 import type { CommandSpec, RedisCommand, Session } from "./command.ts";
@@ -16,6 +16,8 @@ import { summaryOf } from "../tree/deadlines.ts";
 import { parseIntegerIn } from "../protocol/numbers.ts";
 import { Trace } from "./trace.ts";
 import { parseDatabase } from "./connection.ts";
+import { SESSION_KEY_BYTES_MAX } from "../session_rows.ts";
+import { hasSessions } from "../../ring/features.ts";
 import { hashSlotOf, shardOfHashSlot } from "../../ring/hash_slots.ts";
 import { distinct } from "../../platform/text_map.ts";
 
@@ -47,14 +49,15 @@ function prefixOf({ limits }: Session, pattern: string): string {
 
 function existing(
   { rows, db, spend }: Session,
-  keys: readonly string[],
+  { keys, types }: Pick<ScannedKeys, "keys" | "types">,
   pattern = "*",
-  type?: string,
+  wantedType?: string,
 ): string[] {
-  return keys.filter((key) => {
+  return keys.filter((key, i) => {
     spend(key.length * pattern.length / 256);
-    const head = matchesGlob(pattern, key) ? rows.head(db, key) : undefined;
-    return head !== undefined && (type === undefined || type === TYPE_NAMES[head.type].toLowerCase());
+    if (pattern !== "*" && !matchesGlob(pattern, key)) return false;
+    const type = types?.[i] ?? rows.head(db, key)?.type;
+    return type !== undefined && (wantedType === undefined || wantedType === TYPE_NAMES[type].toLowerCase());
   });
 }
 
@@ -71,13 +74,14 @@ function keys(session: Session, pattern: string): string[] {
   const databases = session.rows.databases();
   const all = databases.keys(db, prefixOf(session, pattern));
   const isShown = (key: string) => shardOfHashSlot(hashSlotOf(key), databases.slots) === shard;
-  return existing(session, shard === undefined ? all : all.filter(isShown), pattern);
+  return existing(session, { keys: shard === undefined ? all : all.filter(isShown) }, pattern);
 }
 
 function scan(session: Session, args: Args): Reply {
   const start = parseCursor(args[1]!);
   const { count, pattern = "*", type } = parseScanOptions(args.slice(2), true);
   const databases = session.rows.databases();
+  const prefix = prefixOf(session, pattern);
   const pages: string[][] = [];
   const cursors = new KeyCursors(databases.slots);
   let { slot, position } = cursors.placeOf(start);
@@ -88,16 +92,10 @@ function scan(session: Session, args: Args): Reply {
     position = 0;
   }
   for (let left = count; left > 0 && slot < end;) {
-    const { keys, next, visited } = databases.scan(
-      session.db,
-      prefixOf(session, pattern),
-      slot,
-      position,
-      left,
-    );
-    pages.push(existing(session, keys, pattern, type));
-    left -= visited;
-    if ((position = next) === 0) slot++;
+    const page = databases.scan(session.db, prefix, slot, position, left);
+    pages.push(existing(session, page, pattern, type));
+    left -= page.visited;
+    if ((position = page.next) === 0) slot++;
   }
   return [String(slot < end ? cursors.cursorOf({ slot, position }) : 0), pages.flat()];
 }
@@ -126,7 +124,7 @@ function randomkey(session: Session): Reply {
       count,
     );
     for (const candidates = [...keys]; candidates.length > 0;) {
-      const [key] = existing(session, candidates.splice(below(candidates.length), 1));
+      const [key] = existing(session, { keys: candidates.splice(below(candidates.length), 1) });
       if (key !== undefined) return key;
     }
     count += visited;
@@ -142,7 +140,19 @@ function writableDatabases(session: Session): Databases {
   return databases;
 }
 
-/** SWAPDB. A key stays in its slot, so its pages stay where they are. */
+/** Deletes the database's keys that belong to sessions of native clients. They are plain strings, without pages. */
+function deleteSessionKeys({ rows, ringLevel = 0 }: Session, db: number, keys: readonly string[]): void {
+  if (!hasSessions({ level: ringLevel })) return;
+  const candidates = keys.filter((key) => key.length <= SESSION_KEY_BYTES_MAX);
+  for (const { key, version } of rows.databases().sessionMarks(db, candidates)) {
+    if (rows.version(db, key) === version) rows.write(db, key, undefined);
+  }
+}
+
+/**
+ * SWAPDB. A key stays in its slot, so its pages stay where they are. The keys of sessions are deleted: in the other
+ * database they would belong to no session, and stay for ever.
+ */
 function swapdb(session: Session, args: Args): Reply {
   for (const [i, which] of ["first", "second"].entries()) {
     parseIntegerIn(args[1 + i]!, -(2 ** 31), 2 ** 31 - 1, `ERR invalid ${which} DB index`);
@@ -157,7 +167,9 @@ function swapdb(session: Session, args: Args): Reply {
     const formerMs = former && summaryOf(former)?.firstMs;
     if (timerMs !== formerMs) rows.writeTimer(db, key, timerMs ?? Infinity);
   };
-  for (const key of a === b ? [] : distinct([...databases.keys(a, ""), ...databases.keys(b, "")])) {
+  const listed = (a === b ? [] : [a, b]).map((db) => ({ db, keys: databases.keys(db, "") }));
+  for (const { db, keys } of listed) deleteSessionKeys(session, db, keys);
+  for (const key of distinct(listed.flatMap(({ keys }) => keys))) {
     const inA = rows.read(a, key);
     const inB = rows.read(b, key);
     put(a, key, inB, inA);

@@ -1,18 +1,26 @@
 /** Commands on keys of any type. */
 
+import { mapPaced } from "../pace.ts";
 import { TYPE_NAMES } from "../rows.ts";
-import { deleteKey } from "./access.ts";
+import { andThen, type Steps } from "../steps.ts";
+import { deleteKey, KEY_FUEL } from "./access.ts";
 import type { Args } from "../protocol/args.ts";
 import type { RedisCommand, Session } from "./command.ts";
 import { KeyRole } from "./key_specs.ts";
 import type { Reply } from "../protocol/reply.ts";
 
-function del(session: Session, args: Args): Reply {
-  return args.slice(1).filter((key) => deleteKey(session, key)).length;
+function del(session: Session, args: Args): Reply | Steps<Reply> {
+  const fuel = KEY_FUEL.written * args.length;
+  return andThen(mapPaced(session, args.slice(1), fuel, (key) => deleteKey(session, key)), countOf);
 }
 
-function exists({ rows, db }: Session, args: Args): Reply {
-  return args.slice(1).filter((key) => rows.head(db, key) !== undefined).length;
+function exists(session: Session, args: Args): Reply | Steps<Reply> {
+  const isThere = (key: string) => session.rows.head(session.db, key) !== undefined;
+  return andThen(mapPaced(session, args.slice(1), KEY_FUEL.read * args.length, isThere), countOf);
+}
+
+function countOf(results: readonly boolean[]): number {
+  return results.reduce((count, result) => count + Number(result), 0);
 }
 
 function type({ rows, db }: Session, args: Args): Reply {

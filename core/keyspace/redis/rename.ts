@@ -7,7 +7,7 @@ import { type Row, RowType } from "../rows.ts";
 import { andThen, type Steps } from "../steps.ts";
 import { copyCollection } from "../tree/copy.ts";
 import { discardPages, notifyOverwrite, replaceKey } from "./access.ts";
-import { KeyPages } from "./collection.ts";
+import { KeyPages, StoredCollection } from "./collection.ts";
 import type { Args } from "../protocol/args.ts";
 import type { RedisCommand, Session } from "./command.ts";
 import { KeyRole, keysAt } from "./key_specs.ts";
@@ -41,9 +41,10 @@ function retimed({ rows, db }: Session, row: Row, from: string, to: string, toDb
 function duplicate(session: Session, row: Row, from: string, to: string, toDb: number): void | Steps<void> {
   const write = (name: string, page?: Value) => session.rows.writePage(toDb, to, name, page, true);
   const { type, expiresAtMs } = row;
-  const copied = type === RowType.String
-    ? row.value
-    : copyCollection(row.value, new KeyPages(session, from), write);
+  const copied = type === RowType.String ? row.value : andThen(
+    new StoredCollection(session, from, type, row).checkRoomFor(0, Infinity, true),
+    () => copyCollection(row.value, new KeyPages(session, from), write),
+  );
   return andThen(copied, (value: Uint8Array) => {
     replaceKey(session, to, retimed(session, { type, value, expiresAtMs }, from, to, toDb), toDb);
   });

@@ -97,8 +97,8 @@ function callNested(
 ): Reply | Steps<Reply> {
   session.trace?.called(session.db, args);
   try {
-    const result = runCommand(session, args);
-    if (!isSteps(result)) return nested(result instanceof RangeReply ? result.toReply() : result);
+    const result = asValue(runCommand(session, args));
+    if (!isSteps(result)) return nested(result);
     const fuelBefore = session.spent();
     do {
       const step = result.next();
@@ -129,6 +129,11 @@ function replyToFailedCall(session: Session, args: Args, error: unknown): Reply 
   return nested(runWhole(session, args, errorOrTrialReply)) ?? "0";
 }
 
+/** Has a range read as an ordinary reply, and not encoded from its pages. */
+function asValue(result: Begun): Exclude<Begun, RangeReply> {
+  return result instanceof RangeReply ? result.toReply() : result;
+}
+
 function nested(result: Reply | Blocked): Reply {
   return result instanceof Blocked ? result.nestedReply : result;
 }
@@ -140,8 +145,7 @@ export function dispatch(session: Session, args: Args): Reply | Blocked {
 
 function runWhole(session: Session, args: Args, replyTo: typeof errorReply): Reply | Blocked {
   try {
-    const result = runCommand(session, args);
-    return result instanceof RangeReply ? result.toReply() : finished(result);
+    return finished(asValue(runCommand(session, args)));
   } catch (error) {
     return replyTo(error);
   }

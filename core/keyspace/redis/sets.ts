@@ -98,7 +98,7 @@ function smembers(session: Session, args: Args): RangeReply | Steps<Reply> {
   const mayNeedSorting = set.size > 1 && set.size <= ORDERED_INTEGERS_MAX &&
     isInt64(set.at(0).name);
   if (mayNeedSorting) return sortedMembers(set);
-  return new RangeReply("set", set.leafRanges(), new Columns(set.nameFrom, false));
+  return new RangeReply("set", set.leafRanges(), new Columns(set.nameFrom, false), set.checkRoom());
 }
 
 function* sortedMembers(set: MemberMap): Steps<Reply> {

@@ -8,7 +8,7 @@ import { collected, finished, type Steps } from "../steps.ts";
 import type { Entry } from "../tree/page.ts";
 import { stringIn } from "./strings/value.ts";
 import { newCollection, StoredCollection } from "./collection.ts";
-import { push } from "./lists/list.ts";
+import { pushInSteps } from "./lists/list.ts";
 import type { Args } from "../protocol/args.ts";
 import type { RedisCommand, Session } from "./command.ts";
 import { KeyRole, keysAt } from "./key_specs.ts";
@@ -25,8 +25,6 @@ import { Hash } from "./hashes/hash.ts";
 const COMPARISON_FUEL = 1 / 16;
 /** The least fuel that reading and sorting one element takes. */
 const SORTED_FUEL = 0.75;
-/** One step stores at most this many elements. It ends earlier once they have `bytes`. */
-const STORED_STEP = { elements: 1024, bytes: 64 << 10 };
 
 interface Options {
   isDescending: boolean;
@@ -131,10 +129,12 @@ function* select(session: Session, key: string, options: Options): Steps<string[
   const from = options.offset;
   const to = options.offset + options.count;
   if (row.type === RowType.List || row.type === RowType.SortedSet) {
-    const { tree } = new StoredCollection(session, key, row.type, row);
+    const stored = new StoredCollection(session, key, row.type, row);
+    const { tree } = stored;
     const read = (entries: Generator<Entry, void>) =>
       collected(entries.map((entry) => row.type === RowType.List ? entry.value : scoredOf(entry).name));
     if (options.sorts) {
+      yield* stored.checkRoomFor() ?? [];
       session.expect?.(SORTED_FUEL * tree.count);
       return (yield* sorted(session, yield* read(tree.ascending()), options)).slice(from, to);
     }
@@ -144,6 +144,7 @@ function* select(session: Session, key: string, options: Options): Steps<string[
   }
   if (row.type !== RowType.Set) throw wrongType();
   const set = MemberMap.of(session, key, row);
+  yield* set.checkRoom() ?? [];
   session.expect?.(SORTED_FUEL * set.size);
   const members = inReplyOrder(yield* set.names());
   if (options.sorts) return (yield* sorted(session, members, options)).slice(from, to);
@@ -173,18 +174,7 @@ function* sort(session: Session, args: Args, mayStore: boolean): Steps<Reply> {
 /** Replaces whatever the key holds by a list of the items, in which a missing one is empty. */
 function* storeList(session: Session, key: string, items: readonly (string | null)[]): Steps<void> {
   const list = newCollection(session, key, RowType.List);
-  for (let done = 0; done < items.length; yield) {
-    const step: string[] = [];
-    let bytes = 0;
-    while (done < items.length && step.length < STORED_STEP.elements && bytes < STORED_STEP.bytes) {
-      const element = items[done++] ?? "";
-      step.push(element);
-      bytes += element.length;
-    }
-    session.spend(bytes >> 10);
-    push(list, "r", step);
-  }
-  if (list.hasManyPages) yield* list.writePages();
+  yield* pushInSteps(list, "r", items.map((item) => item ?? ""));
   list.save("sortstore");
 }
 

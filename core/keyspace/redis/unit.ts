@@ -72,6 +72,7 @@ export function newUnit(calls: readonly Args[], db = 0, protocol: Protocol = 2):
     typeDefaults: undefined,
     hasPlaceholder: undefined,
     endsPlaceholder: undefined,
+    isLeftBehind: undefined,
   };
 }
 

@@ -1,13 +1,14 @@
 /** XXH3, the hash of DIGEST and of XADD IDMPAUTO. Its library is loaded when a command first needs it. */
 
 import { bytesFromBinary } from "../../platform/bytes.ts";
+import { loadModule } from "../../platform/descriptors.ts";
 import type { Context } from "../context.ts";
 import { LazyLibrary } from "../library.ts";
 
 const BYTES_PER_FUEL = 1024;
 
 export const XXH3 = new LazyLibrary("XXH3", async () => {
-  const imported = await import("hash-wasm");
+  const imported = await loadModule(() => import("hash-wasm"));
   // Deno loads the library's CommonJS build, but the bundler takes its ES module, which has no default export.
   const library = imported.default ?? imported;
   return { bits64: await library.createXXHash3(), bits128: await library.createXXHash128() };

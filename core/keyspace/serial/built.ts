@@ -10,6 +10,7 @@ import { doubleOf } from "../protocol/numbers.ts";
 import { type Row, RowType } from "../rows.ts";
 import type { Steps } from "../steps.ts";
 import { flatBytesMax } from "../thresholds.ts";
+import { capacityOf } from "../tree/capacity.ts";
 import { Collection, encodeHead } from "../tree/collection.ts";
 import { HASH_BYTES, HASHED, hashOf, hashOfBytes, isShort, LISTED_MAX } from "../tree/member_map.ts";
 import { writeUint32 } from "../tree/page.ts";
@@ -60,8 +61,8 @@ export function* buildCollection(
   source: PageSource,
 ): Steps<BuiltValue | undefined> {
   const { type, fill } = BUILDS[name]!;
-  const collection = new NewCollection(source);
-  return (yield* fill(collection, items)) ? collection.built(type) : undefined;
+  const collection = new NewCollection(source, type);
+  return (yield* fill(collection, items)) ? collection.built() : undefined;
 }
 
 /** The source of new collections, whose pages are all in memory. */
@@ -70,12 +71,12 @@ export function newPagesSource({ pieceBytes }: BuildLimits, random: () => number
 }
 
 class NewCollection extends Collection {
-  constructor(source: PageSource) {
-    super(source, undefined);
+  constructor(source: PageSource, private readonly type: RowType) {
+    super(source, undefined, capacityOf(type, source.pieceBytes));
   }
 
-  built(type: RowType): BuiltValue {
-    const { header, tree, index } = this;
+  built(): BuiltValue {
+    const { type, header, tree, index } = this;
     const pages: BuiltValue["pages"][number][] = [];
     this.pages.save((name, value) => pages.push({ name, value: encodedValue(value!) }));
     const { id, nextNumber } = this.pages;

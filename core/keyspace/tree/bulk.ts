@@ -8,10 +8,11 @@ import {
   type Entry,
   entryBytes,
   firstWhere,
+  type Located,
   Page,
   writeEntry,
 } from "./page.ts";
-import { type Loss, lossOf, type Merger } from "./merge.ts";
+import { earlierLossOf, type Loss, lossOf, type Merger } from "./merge.ts";
 import type { Pages } from "./pages.ts";
 import { type Growth, partsOf, storeParts } from "./split.ts";
 import { upcomingAfter } from "./upcoming.ts";
@@ -22,10 +23,10 @@ export interface Change {
   readonly value: string | undefined;
 }
 
-/** A change of one page: at `index`, an entry may be deleted, and others are inserted. */
+/** A change of one page: at `index`, entries may be deleted, and others are inserted. */
 interface Splice {
   readonly index: number;
-  readonly deletes: 0 | 1;
+  readonly deletes: number;
   readonly entries: readonly Entry[];
 }
 
@@ -74,6 +75,7 @@ export interface Edit {
 const NO_ENTRIES: readonly Entry[] = [];
 const FUEL_PER_TARGET = 0.5;
 const FUEL_PER_PAGE = 4;
+const FUEL_PER_SIEVED_ENTRY = 1 / 16;
 
 /** The edit that deletes the entries with these ranks, which must ascend and exist. `take` gets their keys in order. */
 export function deletionOf(ranks: readonly number[], take: (key: string) => void): Edit {
@@ -86,6 +88,40 @@ export function deletionOf(ranks: readonly number[], take: (key: string) => void
         return { index: each - rank, deletes: 1, entries: NO_ENTRIES };
       }),
   };
+}
+
+/** The edit that deletes chosen entries from whole leaves. It passes over a long leaf, which it would have to load. */
+export class SieveEdit implements Edit {
+  /** The size of the leaves that it has looked at. */
+  bytes = 0;
+
+  /** @param ranks the ranks at which the leaves begin, which must ascend */
+  constructor(
+    private readonly pages: Pages,
+    private readonly ranks: readonly number[],
+    private readonly isGone: (entry: Located) => boolean,
+  ) {}
+
+  get length(): number {
+    return this.ranks.length;
+  }
+
+  childOf(target: number, { page, rank }: Visit): number {
+    return page.indexOfRank(this.ranks[target]! - rank);
+  }
+
+  splicesOf({ page }: Visit): Splice[] {
+    const splices: Splice[] = [];
+    if (this.pages.isLong(page)) return splices;
+    this.bytes += page.byteLength;
+    this.pages.source.spend(FUEL_PER_SIEVED_ENTRY * page.length);
+    for (let index = 0; index < page.length; index++) {
+      const from = index;
+      while (index < page.length && this.isGone(page.locate(index))) index++;
+      if (index > from) splices.push({ index: from, deletes: index - from, entries: NO_ENTRIES });
+    }
+    return splices;
+  }
 }
 
 /** The edit that makes changes by key. */
@@ -174,7 +210,8 @@ function editLevel(
     const { parent, index } = descents[i]!;
     const above = visits[parent]!.page;
     const change = changes[parent]!;
-    const loss = lossOf(index + change.added, below[i]!.page, edited.page);
+    const loss = lossOf(pages.capacity, index + change.added, below[i]!.page, edited.page) ??
+      earlierLossOf(pages.capacity, index + change.added, edited.page, above, count);
     if (loss !== undefined) {
       change.losses.push(loss);
       if (index > 0) change.neighbors.push(above.childAt(index - 1));
@@ -224,7 +261,7 @@ function store(
   former: Page,
   { page, growth }: Edited,
 ): Entry[] | undefined {
-  const parts = partsOf(page, growth);
+  const parts = partsOf(pages.capacity, page, growth);
   if (parts !== undefined) return storeParts(pages, above, index, parts, former);
   const number = above.numberAt(index);
   pages.set(number, page);

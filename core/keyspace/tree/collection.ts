@@ -2,6 +2,7 @@
 
 import { newBytes } from "../../platform/bytes.ts";
 import { type Draft, encodedValue, isDraft, type Value } from "../drafts.ts";
+import { NARROW } from "./capacity.ts";
 import {
   DamagedCollection,
   decodeUint,
@@ -165,11 +166,14 @@ export class Collection {
   readonly index: Tree;
   protected readonly pages: Pages;
 
-  /** @param value the value of the key's row, or undefined for a new collection */
-  constructor(source: PageSource, value: Value | undefined) {
+  /**
+   * @param value the value of the key's row, or undefined for a new collection
+   * @param capacity that of the collection's type. A caller that only reads can leave it out.
+   */
+  constructor(source: PageSource, value: Value | undefined, capacity = NARROW) {
     const { id, nextNumber, header, roots } = value === undefined ? EMPTY_HEAD : decodeHead(value);
     this.header = header;
-    this.pages = new Pages(source, id, nextNumber);
+    this.pages = new Pages(source, capacity, id, nextNumber);
     this.tree = new Tree(this.pages, roots[0]);
     this.index = new Tree(this.pages, roots[1]);
   }

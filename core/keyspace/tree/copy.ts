@@ -1,6 +1,7 @@
 /** Copies a collection page by page, under a new ID. */
 
 import type { Steps } from "../steps.ts";
+import { NARROW } from "./capacity.ts";
 import { decodeHead, encodeHead } from "./collection.ts";
 import { newId, pageName } from "./names.ts";
 import type { Child } from "./page.ts";
@@ -18,7 +19,7 @@ const COPIED_PAGE_FUEL = 4;
 export function* copyCollection(value: Uint8Array, source: PageSource, write: PageWriter): Steps<Uint8Array> {
   const head = decodeHead(value);
   if (head.id === "") return value;
-  const pages = new Pages(source, head.id, head.nextNumber);
+  const pages = new Pages(source, NARROW, head.id, head.nextNumber);
   const id = newId(source);
   for (let level = head.roots.flatMap((root) => root.children()); level.length > 0;) {
     source.expect?.(COPIED_PAGE_FUEL * level.length, level.length);

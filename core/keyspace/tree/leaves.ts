@@ -1,8 +1,8 @@
 /** Makes the leaves of a new tree from entries that are not strings. */
 
 import { newBytes } from "../../platform/bytes.ts";
-import { hasRoomFor } from "./capacity.ts";
 import { entryBytes, Page, writeLengths } from "./page.ts";
+import type { Pages } from "./pages.ts";
 
 /** The entries for a new tree, in its order. They are written straight into its leaves. */
 export interface EntrySource {
@@ -19,15 +19,15 @@ const FUEL_PER_ENTRY = 1 / 8;
  * Returns the full leaf that begins with the entry `from`. An entry that is longer than a page lies alone. Each leaf
  * has its own bytes, so a cache that keeps one does not keep the whole tree.
  */
-export function leafFrom(fuel: { spend(fuel: number): void }, entries: EntrySource, from: number): Page {
+export function leafFrom({ capacity, source }: Pages, entries: EntrySource, from: number): Page {
   let size = 0;
   let to = from;
   for (; to < entries.length; to++) {
     const bytes = entryBytes(entries.keyBytes(to), entries.valueBytes(to));
-    if (to > from && !hasRoomFor(bytes, { height: 0, length: to - from, byteLength: size })) break;
+    if (to > from && !capacity.hasRoomFor(bytes, { height: 0, length: to - from, byteLength: size })) break;
     size += bytes;
   }
-  fuel.spend(1 + FUEL_PER_ENTRY * (to - from) + (size >> 10));
+  source.spend(1 + FUEL_PER_ENTRY * (to - from) + (size >> 10));
   const bytes = newBytes(size);
   for (let index = from, at = 0; index < to; index++) {
     at = entries.write(

@@ -1,7 +1,7 @@
 /** How a page that has become thin is merged with a neighbor, or takes entries from it. */
 
 import { newBytes } from "../../platform/bytes.ts";
-import { fits, fitsShare, hasRoomFor } from "./capacity.ts";
+import type { Capacity } from "./capacity.ts";
 import { type Child, childEntry, Page } from "./page.ts";
 import { type AnyPage, PageDraft } from "./page_draft.ts";
 import type { Pages, Upcoming } from "./pages.ts";
@@ -19,21 +19,26 @@ const SPARSE_SHARE = 0.5;
  * many bytes of them since its last merge.
  */
 const VAIN_BYTES_MAX = 32 << 10;
+/**
+ * The fewest entries of a tree in which a write that removes nothing may merge leaves. A smaller one is mostly a record
+ * whose short fields lie between long ones, and each write would read those in vain.
+ */
+const SPARSE_TREE_COUNT_MIN = 128;
 const MERGE_FUEL = 4;
 
-/** A place in an inner page where a child has become thin, or has been deleted. */
+/** A place in an inner page where a child has changed and is thin, or has been deleted. */
 export interface Loss {
   /** The index of the child, or of the one that has moved into its place. */
   readonly index: number;
   readonly isDeleted: boolean;
-  /** The mean size of the entries that the child has lost. The next write may well bring one back. */
+  /** The mean size of the entries that the child has lost, or else has. The next write may well bring one more. */
   readonly entryBytes: number;
 }
 
 /** Returns the loss of the child at `index`, which was `former`. Undefined unless it has shrunk, and is thin or empty. */
-export function lossOf(index: number, former: AnyPage, page: AnyPage): Loss | undefined {
+export function lossOf(capacity: Capacity, index: number, former: AnyPage, page: AnyPage): Loss | undefined {
   const bytes = former.isOutline ? Infinity : former.byteLength - page.byteLength;
-  if (bytes <= 0 || !isThin(page)) return undefined;
+  if (bytes <= 0 || !isThin(capacity, page)) return undefined;
   return {
     index,
     isDeleted: page.length === 0,
@@ -41,8 +46,28 @@ export function lossOf(index: number, former: AnyPage, page: AnyPage): Loss | un
   };
 }
 
-function isThin(page: AnyPage): boolean {
-  return !page.isOutline && fitsShare(THIN_SHARE, page);
+/**
+ * Returns the loss of a changed leaf that was thin before, as are its siblings by their counts. Such leaves come from a
+ * release that did not merge pages, or had narrower ones.
+ *
+ * @param treeCount the number of entries in the whole tree
+ */
+export function earlierLossOf(
+  capacity: Capacity,
+  index: number,
+  leaf: AnyPage,
+  above: AnyPage,
+  treeCount: number,
+): Loss | undefined {
+  if (leaf.height > 0 || treeCount < SPARSE_TREE_COUNT_MIN || !isThin(capacity, leaf)) return undefined;
+  const entryBytes = leaf.byteLength / leaf.length;
+  const length = above.count / above.length;
+  const siblings = capacity.fullness({ height: 0, length, byteLength: length * entryBytes });
+  return siblings <= THIN_SHARE ? { index, isDeleted: false, entryBytes } : undefined;
+}
+
+function isThin(capacity: Capacity, page: AnyPage): boolean {
+  return !page.isOutline && capacity.fullness(page) <= THIN_SHARE;
 }
 
 /** Merges the thin pages of one tree, during one command. */
@@ -80,7 +105,7 @@ export class Merger {
   ): { above: AnyPage; index: number | undefined } | undefined {
     if (above.length < 2) return undefined;
     const page = this.#read(above.childAt(index), upcoming);
-    if (page === undefined || !isThin(page)) return undefined;
+    if (page === undefined || !isThin(this.pages.capacity, page)) return undefined;
     for (const other of neighborsOf(above, index)) {
       const neighbor = this.#read(above.childAt(other), upcoming);
       if (neighbor === undefined) continue;
@@ -98,9 +123,10 @@ export class Merger {
   #read(child: Child, upcoming: Upcoming | undefined): AnyPage | undefined {
     const mayBeLong = child.height === 0 && child.count === 1;
     if (mayBeLong && this.#vainBytes >= VAIN_BYTES_MAX) return undefined;
+    const { capacity } = this.pages;
     const page = this.pages.peek(child, upcoming);
-    if (mayBeLong && !isThin(page)) this.#vainBytes += page.byteLength;
-    return page.isOutline || !fits(page) ? undefined : page;
+    if (mayBeLong && !isThin(capacity, page)) this.#vainBytes += page.byteLength;
+    return page.isOutline || !capacity.fits(page) ? undefined : page;
   }
 
   /**
@@ -114,8 +140,10 @@ export class Merger {
     right: AnyPage,
     entryBytes: number,
   ): AnyPage | undefined {
-    this.pages.source.spend(MERGE_FUEL);
-    const parts = evenParts(joined(left.encoded(), above.keyAt(index + 1), right.encoded()), entryBytes);
+    const { capacity, source } = this.pages;
+    const both = joined(left.encoded(), above.keyAt(index + 1), right.encoded());
+    source.spend(MERGE_FUEL + (both.byteLength >> 11));
+    const parts = evenParts(capacity, both, entryBytes);
     if (parts === undefined) return undefined;
     const numbers = [above.childAt(index).number, above.childAt(index + 1).number];
     const entries = parts.map(({ separator, page }, i) =>
@@ -124,7 +152,7 @@ export class Merger {
     const changed = PageDraft.spliced(above, index, index + 2, entries);
     // A longer separator must not make a delete grow the data: deletes are admitted when memory or disk is full.
     const growth = changed.byteLength - above.byteLength;
-    if (growth > 0 && (growth > entryBytes || !fits(changed))) return undefined;
+    if (growth > 0 && (growth > entryBytes || !capacity.fits(changed))) return undefined;
     let seam = left.length;
     for (const [i, { page }] of parts.entries()) {
       this.pages.set(numbers[i]!, this.#mergeAtSeam(page, seam));
@@ -164,10 +192,12 @@ function neighborsOf(above: AnyPage, index: number): number[] {
  * Returns the pages among which the entries of two neighbors are best shared, or undefined if the next write could undo
  * that.
  */
-function evenParts(both: Page, entryBytes: number): readonly Part[] | undefined {
-  if (hasRoomFor(entryBytes, both) || fitsShare(SPARSE_SHARE, both)) return [{ separator: "", page: both }];
-  const halves = halvesOf(both);
-  return halves?.every(({ page }) => fits(page) && !isThin(page)) ? halves : undefined;
+function evenParts(capacity: Capacity, both: Page, entryBytes: number): readonly Part[] | undefined {
+  if (capacity.hasRoomFor(entryBytes, both) || capacity.fullness(both) <= SPARSE_SHARE) {
+    return [{ separator: "", page: both }];
+  }
+  const halves = halvesOf(capacity, both);
+  return halves?.every(({ page }) => capacity.fits(page) && !isThin(capacity, page)) ? halves : undefined;
 }
 
 /** Returns one page with the entries of two neighbors. `separator` stands between them in their parent. */

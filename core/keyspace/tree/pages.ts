@@ -4,7 +4,7 @@ import { assert } from "../../platform/assert.ts";
 import { encodedValue, isDraft, type Value } from "../drafts.ts";
 import type { Steps } from "../steps.ts";
 import { wholePageBytesMax } from "../thresholds.ts";
-import { fits } from "./capacity.ts";
+import type { Capacity } from "./capacity.ts";
 import { newId, pageName } from "./names.ts";
 import { type Child, DamagedCollection, lacksValue, Page } from "./page.ts";
 import { type AnyPage, PageDraft } from "./page_draft.ts";
@@ -75,7 +75,12 @@ export class Pages {
   readonly #hasNewId: boolean;
 
   /** @param id the collection's ID, which is empty until its first page is made */
-  constructor(readonly source: PageSource, public id: string, public nextNumber: number) {
+  constructor(
+    readonly source: PageSource,
+    readonly capacity: Capacity,
+    public id: string,
+    public nextNumber: number,
+  ) {
     this.#firstUnsaved = nextNumber;
     this.#hasNewId = id === "";
   }
@@ -122,7 +127,7 @@ export class Pages {
     let page: AnyPage;
     if (stub !== undefined) page = this.#pageOf(stub, height);
     else page = value instanceof PageDraft ? value : recent.decode(encodedValue(value), height);
-    if (keeps || ((this.#held?.length ?? 0) < SCANNED_KEPT_MAX && fits(page))) {
+    if (keeps || ((this.#held?.length ?? 0) < SCANNED_KEPT_MAX && this.capacity.fits(page))) {
       this.#hold({ number, name, stored: page, page, isChanged: false });
     }
     return page;
@@ -168,7 +173,7 @@ export class Pages {
     assert(!page.isOutline, "a page is written whole");
     const { source } = this;
     if (this.isLong(page)) return writePieces(page.encoded(), newId(source), source.pieceBytes, write);
-    return page instanceof PageDraft && fits(page) ? page : page.bytes;
+    return page instanceof PageDraft && this.capacity.fits(page) ? page : page.bytes;
   }
 
   /** Adds a page, and returns its number. */

@@ -2,7 +2,7 @@
 
 import { byteAt } from "../../platform/bytes.ts";
 import { pageName } from "./names.ts";
-import { Page, PAGE_BYTES } from "./page.ts";
+import { Page, WIDE_LEAF } from "./page.ts";
 
 /**
  * The number of leaves in the cache, a power of two like that of the inner pages. With their buffers the pages take
@@ -11,8 +11,8 @@ import { Page, PAGE_BYTES } from "./page.ts";
  */
 export const RECENT_LEAVES = 128;
 const RECENT_INNER_PAGES = 256;
-/** The largest page that is cached. It is enough for a chunk of a bitmap. */
-const KEPT_BYTES_MAX = 3 * PAGE_BYTES;
+/** The largest page that is cached. It is also enough for a chunk of a bitmap. */
+const KEPT_BYTES_MAX = WIDE_LEAF.bytes;
 const BUFFER_BYTES_MAX = 16 << 10;
 
 /**

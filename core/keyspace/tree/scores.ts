@@ -4,6 +4,7 @@
  */
 
 import { byteAt, readBinary } from "../../platform/bytes.ts";
+import { HASH_BYTES } from "./member_map.ts";
 import { DamagedCollection, type Entry, type Located, readUint32, writeUint32 } from "./page.ts";
 
 /** A member, as a binary string, with its score, which is never NaN. */
@@ -100,6 +101,19 @@ export function scoreInIndexAt({ bytes, valueAt, end }: Located): number {
   if (end < signAt) throw malformed();
   const score = scoreOfWords(readUint32(bytes, valueAt), readUint32(bytes, valueAt + 4));
   return end > signAt && readBinary(bytes, signAt, end) === NEGATIVE_ZERO ? -0 : score;
+}
+
+/** Compares the member in an entry of a sorted set's index with another, as {@link compareScored} does. */
+export function compareInIndex(entry: Located, { name, score }: Scored): number {
+  const own = scoreInIndexAt(entry);
+  if (own !== score) return own < score ? -1 : 1;
+  const { bytes, keyAt, valueAt } = entry;
+  const nameAt = keyAt + HASH_BYTES;
+  for (let i = 0, shared = Math.min(valueAt - nameAt, name.length); i < shared; i++) {
+    const difference = bytes[nameAt + i]! - byteAt(name, i);
+    if (difference !== 0) return difference;
+  }
+  return valueAt - nameAt - name.length;
 }
 
 function malformed(): DamagedCollection {

@@ -1,6 +1,6 @@
 /** Where a page that has grown too long is cut, and how its parts take its place. */
 
-import { fits, sizeOfRange } from "./capacity.ts";
+import { type Capacity, sizeOfRange } from "./capacity.ts";
 import { childEntry, type Entry, firstWhere, Page } from "./page.ts";
 import type { AnyPage } from "./page_draft.ts";
 import type { Pages } from "./pages.ts";
@@ -20,10 +20,10 @@ export interface Part {
 /**
  * Splits a page that is too long into parts. A page stays whole with fewer than 2 entries, or 4 if it is an inner page.
  */
-export function split(grown: AnyPage, growth: Growth): Part[] {
-  if (fits(grown)) return [{ separator: "", page: grown }];
+export function split(capacity: Capacity, grown: AnyPage, growth: Growth): Part[] {
+  if (capacity.fits(grown)) return [{ separator: "", page: grown }];
   const page = grown.encoded();
-  const cuts = growth === "middle" ? halve(page, 0, page.length) : fill(page, growth);
+  const cuts = growth === "middle" ? halve(capacity, page, 0, page.length) : fill(capacity, page, growth);
   if (cuts.length === 0) return [{ separator: "", page }];
   return [0, ...cuts].map((from, i) => partOf(page, from, cuts[i] ?? page.length));
 }
@@ -32,9 +32,9 @@ export function split(grown: AnyPage, growth: Growth): Part[] {
  * Returns the pages that replace a changed page: none if it is empty, or several if it must be split. Undefined if it
  * stays one page.
  */
-export function partsOf(page: AnyPage, growth: Growth): readonly Part[] | undefined {
-  if (fits(page)) return page.length === 0 ? [] : undefined;
-  const parts = split(page, growth);
+export function partsOf(capacity: Capacity, page: AnyPage, growth: Growth): readonly Part[] | undefined {
+  if (capacity.fits(page)) return page.length === 0 ? [] : undefined;
+  const parts = split(capacity, page, growth);
   return parts.length === 1 ? undefined : parts;
 }
 
@@ -61,26 +61,27 @@ export function storeParts(
 }
 
 /** Cuts a page in the middle. Returns undefined if it has too few entries for that. */
-export function halvesOf(page: Page): readonly Part[] | undefined {
-  const cut = middleOf(page, 0, page.length);
+export function halvesOf(capacity: Capacity, page: Page): readonly Part[] | undefined {
+  const cut = middleOf(capacity, page, 0, page.length);
   return cut === undefined ? undefined : [partOf(page, 0, cut), partOf(page, cut, page.length)];
 }
 
-function halve(page: Page, from: number, to: number): number[] {
-  const cut = fits(sizeOfRange(page, from, to)) ? undefined : middleOf(page, from, to);
-  return cut === undefined ? [] : [...halve(page, from, cut), cut, ...halve(page, cut, to)];
+function halve(capacity: Capacity, page: Page, from: number, to: number): number[] {
+  const cut = capacity.fits(sizeOfRange(page, from, to)) ? undefined : middleOf(capacity, page, from, to);
+  if (cut === undefined) return [];
+  return [...halve(capacity, page, from, cut), cut, ...halve(capacity, page, cut, to)];
 }
 
-/** Returns the index that halves the bytes of a range of entries, or undefined if there are too few to cut. */
-function middleOf(page: Page, from: number, to: number): number | undefined {
+/** Returns the index that cuts a range of entries into equally full parts, or undefined if there are too few to cut. */
+function middleOf(capacity: Capacity, page: Page, from: number, to: number): number | undefined {
   const least = page.height === 0 ? 1 : 2;
   if (to - from < 2 * least) return undefined;
-  const ends = page.offsetAt(from) + page.offsetAt(to);
-  return firstWhere(from + least, to - least, (index) => 2 * page.offsetAt(index) >= ends);
+  const fullness = (start: number, end: number) => capacity.fullness(sizeOfRange(page, start, end));
+  return firstWhere(from + least, to - least, (index) => fullness(from, index) >= fullness(index, to));
 }
 
 /** Returns the indexes at which to cut a page so that its parts are full, starting from the end that has not grown. */
-function fill(page: Page, growth: "front" | "back"): number[] {
+function fill(capacity: Capacity, page: Page, growth: "front" | "back"): number[] {
   const least = page.height === 0 ? 1 : 3;
   const indexAt = (steps: number) => growth === "back" ? steps : page.length - steps;
   const cuts: number[] = [];
@@ -88,7 +89,7 @@ function fill(page: Page, growth: "front" | "back"): number[] {
     const first = indexAt(start);
     const last = indexAt(steps + 1);
     const size = sizeOfRange(page, Math.min(first, last), Math.max(first, last));
-    if (!fits(size) && steps - start >= least) cuts.push(indexAt(start = steps));
+    if (!capacity.fits(size) && steps - start >= least) cuts.push(indexAt(start = steps));
   }
   return growth === "back" ? cuts : cuts.reverse();
 }
@@ -109,8 +110,14 @@ function partOf(page: Page, from: number, to: number): Part {
  * Returns a long or full leaf as one part, with new entries as further parts before or after it. The leaf is neither
  * read nor copied.
  */
-export function beside(leaf: AnyPage, added: AnyPage, isBefore: boolean, growth: Growth): Part[] {
-  const others = split(added, growth).map(({ page }) => page);
+export function beside(
+  capacity: Capacity,
+  leaf: AnyPage,
+  added: AnyPage,
+  isBefore: boolean,
+  growth: Growth,
+): Part[] {
+  const others = split(capacity, added, growth).map(({ page }) => page);
   const pages = (isBefore ? [...others, leaf] : [leaf, ...others]).map((page) => page.encoded());
   return pages.map((page, i, all) => ({ separator: separatorBetween(all[i - 1], page), page }));
 }

@@ -2,7 +2,6 @@
 
 import { KvError, quietly } from "../../platform/errors.ts";
 import { Pacer, SLICE_MS } from "../../platform/pacer.ts";
-import { size } from "../../platform/quantities.ts";
 import type { Cancel, Log, Services, Transport } from "../../platform/ports.ts";
 import {
   countsReads,
@@ -24,6 +23,7 @@ import { OtherOwners } from "./other_owners.ts";
 import { quotaOf } from "./quota.ts";
 import { Suspension } from "./suspension.ts";
 import { Evictor, type EvictorParts } from "./evictor.ts";
+import { SmallDisk } from "./small_disk.ts";
 import type { UsageReply } from "../../../proto/gen/kv/v1/databases.ts";
 
 /** How often the other owners are asked for their usage while there are no writes. */
@@ -54,6 +54,7 @@ interface EvictionParts extends EvictorParts, BudgetParts {
  * one comparison.
  */
 export class Eviction {
+  readonly #smallDisk: SmallDisk;
   readonly #others: OtherOwners;
   readonly #meter: GarbageMeter;
   readonly #evictor: Evictor;
@@ -80,6 +81,7 @@ export class Eviction {
   #cancelPoll: Cancel | undefined;
 
   constructor(private readonly parts: EvictionParts) {
+    this.#smallDisk = new SmallDisk(parts.engine);
     this.#others = new OtherOwners(parts, parts.ownership, () => this.#wake());
     this.#meter = new GarbageMeter(parts.engine);
     this.#evictor = new Evictor(parts, this.#meter);
@@ -160,6 +162,8 @@ export class Eviction {
       this.#garbageBytes = new Map();
       this.#others.forget();
       this.#logSetting();
+      this.#smallDisk.reset();
+      if (maxmemory.bytes > 0) this.#measureDisk();
       this.#cancelPoll?.();
       this.#cancelPoll = maxmemory.bytes > 0
         ? this.parts.clock.every(IDLE_POLL_MS, () => this.#poll())
@@ -181,8 +185,14 @@ export class Eviction {
 
   /** Measures the disk again, and reconsiders eviction. Other programs may have filled the disk, or freed it. */
   #poll(): void {
-    this.parts.engine.diskBudget.measure();
+    this.#measureDisk();
     this.consider();
+  }
+
+  #measureDisk(): void {
+    const { engine, ownership } = this.parts;
+    engine.diskBudget.measure();
+    this.#smallDisk.check(ownership.ring!, this.#setting.bytes, this.#policy !== undefined);
   }
 
   #wake(): void {
@@ -342,30 +352,6 @@ export class Eviction {
     this.#logged.clear();
     if (raised !== undefined) this.parts.log("warn", raised, { policy });
     else if (bytes > 0) this.parts.log("info", "maxmemory is in force", { bytes, policy });
-    if (bytes > 0) this.#warnOfSmallDisk();
-  }
-
-  /**
-   * Logs a warning if the disk cannot hold this node's part of `maxmemory`. A Redis that serves as a cache needs no
-   * disk, so its volume is often small.
-   */
-  #warnOfSmallDisk(): void {
-    const { engine, ownership: { ring }, log } = this.parts;
-    const { bytes, policy } = this.#setting;
-    engine.diskBudget.measure();
-    const { liveBytesMax } = engine.diskBudget;
-    const storedShare = Math.min(1, ring!.copies / (ring!.nodes.length + ring!.standbys.length));
-    if (liveBytesMax >= storedShare * bytes) return;
-    const evicts = this.#policy !== undefined && liveBytesMax > 0;
-    log(
-      "warn",
-      `the disk of ${engine.options.directory} is too small for maxmemory: it holds about ${
-        size(liveBytesMax)
-      } ` +
-        `of data, beyond which ${evicts ? "keys are evicted" : "writes may be refused"}. ` +
-        "Free some space, or enlarge the volume",
-      { maxmemory: bytes, policy },
-    );
   }
 
   #logEviction(reason: string): void {

@@ -3,15 +3,25 @@
  * to the slot's owner. Its callers check the user's rights.
  */
 
-import type { KeyView, ReadCommand } from "../../keyspace/native/command.ts";
+import type { KeyView, ReadCommand, SessionCommand } from "../../keyspace/native/command.ts";
+import { COMMANDS } from "../../keyspace/native/table.ts";
 import { rowName, RowType, Space } from "../../keyspace/rows.ts";
+import { SESSION_KEY_BYTES_MAX } from "../../keyspace/session_rows.ts";
 import { copyOf, readBinary } from "../../platform/bytes.ts";
 import type { Config } from "../../platform/config.ts";
 import { KvError, readOnlyError } from "../../platform/errors.ts";
-import { KEY_BYTES_MAX, MEMORY_SHARES, TTL_MS_MAX } from "../../platform/limits.ts";
+import {
+  KEY_BYTES_MAX,
+  MEMORY_SHARES,
+  SESSION_ID_BYTES,
+  SESSION_TTL_MS_MAX,
+  TTL_MS_MAX,
+} from "../../platform/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
+import { databaseFault } from "../../ring/databases.ts";
+import { hasSessions } from "../../ring/features.ts";
 import { partialCopyFault } from "../../ring/following.ts";
-import { slotOfHashed } from "../../ring/keys.ts";
+import { slotOfBytes, slotOfHashed } from "../../ring/keys.ts";
 import { packedKey } from "../../storage/packed_key.ts";
 import type { CommitWaiter } from "../../replication/appender.ts";
 import type { Ownership } from "../../replication/ownership.ts";
@@ -26,8 +36,9 @@ import type { SlotTransactions } from "../../txn/slot_transactions.ts";
 import type { Transactions } from "../../txn/transactions.ts";
 import { type IncomingTransaction, NativeTransactions } from "./transactions.ts";
 import type { Reclaimer } from "../reclaimer.ts";
+import type { Sessions } from "../sessions.ts";
 import { WriteIdValidator } from "../write_ids.ts";
-import type { TxnReply } from "../../../proto/gen/kv/v1/kv.ts";
+import type { Outcome, TxnReply } from "../../../proto/gen/kv/v1/kv.ts";
 
 /** A write as it has arrived, not yet validated. */
 export type IncomingWrite = Omit<WriteRequest, "key" | "hash"> & { readonly key: Uint8Array };
@@ -83,6 +94,7 @@ export class Executor {
     private readonly transactions: Pick<Transactions, "of" | "run">,
     private readonly uncommitted: Uncommitted,
     private readonly reclaimer: Pick<Reclaimer, "newAge" | "holdsBack">,
+    private readonly sessions: Pick<Sessions, "run">,
     private readonly limits: Pick<Config, "keyBytesMax" | "valueBytesMax" | "msn" | "hash">,
     private readonly clock: Clock,
   ) {
@@ -95,12 +107,12 @@ export class Executor {
    * Runs a read, and reports the result to `reader`. With `mayWait`, it may wait briefly for a slot that is not being
    * served.
    */
-  read(command: ReadCommand, bytes: Uint8Array, reader: Reader, mayWait = true): void {
-    const fault = this.readFault(bytes);
+  read(command: ReadCommand, bytes: Uint8Array, reader: Reader, mayWait = true, db = 0): void {
+    const fault = this.readFault(bytes, db);
     if (fault !== undefined) return reader.failed(fault);
     const key = readBinary(bytes);
-    const read = { command, key, hash: packedKey(key).hash, reader };
-    const fetched = this.engine.prefetch(key);
+    const read = { command, db, key, hash: packedKey(key).hash, reader };
+    const fetched = this.engine.prefetch(key, db);
     if (fetched === undefined) this.#lockAndRead(read, mayWait);
     else void fetched.then(() => reader.resume(() => this.#lockAndRead(read, mayWait)));
   }
@@ -114,6 +126,7 @@ export class Executor {
     // The fields are spelled out, because a spread would cost more than the rest of this method.
     const request = {
       command,
+      db: write.db ?? 0,
       key,
       hash,
       value,
@@ -124,6 +137,7 @@ export class Executor {
       retry,
       ttlMs,
       isLock: write.isLock === true,
+      session: write.session,
       valueBytesMax: this.limits.valueBytesMax,
     };
     this.#lockAndWrite(request, writer, true);
@@ -137,9 +151,25 @@ export class Executor {
     return this.#native.run(incoming);
   }
 
+  /** Opens, renews or closes the session `id` in the slot of `key`, or rejects with KvError. */
+  async session(command: SessionCommand, key: Uint8Array, id: string, ttlMs: number): Promise<Outcome> {
+    const { ring } = this.ownership;
+    if (ring?.following !== undefined) throw readOnlyError(ring.following.source);
+    const fault = keyFault(key, KEY_BYTES_MAX) ?? sessionIdFault(id) ?? sessionTtlFault(ttlMs);
+    if (fault !== undefined) throw fault;
+    if (ttlMs === 0 && command.action !== "close") throw new KvError("invalid", "a session needs a TTL");
+    const owner = this.ownership.ownerAt(slotOfBytes(this.limits, key));
+    if (ring === undefined || !hasSessions(ring)) {
+      // The client may have the raised ring a moment before this node.
+      throw new KvError("unavailable", "sessions need kv 0.10 on all servers: finish the upgrade");
+    }
+    return await this.sessions.run(owner, command, id, ttlMs);
+  }
+
   /** Why the key cannot be read; undefined if it can. */
-  readFault(key: Uint8Array): KvError | undefined {
-    return keyFault(key, KEY_BYTES_MAX) ?? partialCopyFault(this.ownership.ring);
+  readFault(key: Uint8Array, db: number): KvError | undefined {
+    const { ring } = this.ownership;
+    return keyFault(key, KEY_BYTES_MAX) ?? databaseFault(ring, db) ?? partialCopyFault(ring);
   }
 
   /** Why the write is refused whatever the key holds; undefined if it is not. */
@@ -148,8 +178,8 @@ export class Executor {
     if (following !== undefined) return readOnlyError(following.source);
     const keyBytesMax = write.command.removesOnly ? KEY_BYTES_MAX : this.limits.keyBytesMax;
     return keyFault(write.key, keyBytesMax) ?? valueFault(write.value, this.limits.valueBytesMax) ??
-      ttlFault(write.ttlMs) ??
-      this.#writeIds.fault(write);
+      ttlFault(write.ttlMs) ?? databaseFault(this.ownership.ring, write.db ?? 0) ??
+      attachmentFault(write) ?? this.#writeIds.fault(write);
   }
 
   /** Deletes the row if it has expired and is not delegated. The waiter is notified when that has committed. */
@@ -180,15 +210,15 @@ export class Executor {
 
   /** Runs a read whose file lock is held, and releases the lock. */
   #read(read: Read, lock: FileLock, mayWait: boolean, isConfirmed: boolean): void {
-    const { command, key, hash, reader } = read;
+    const { command, db, key, hash, reader } = read;
     let owner: SlotOwner | undefined;
     try {
       this.engine.victims.tick(this.#checkDeadline(reader));
       owner = this.ownership.ownerAt(slotOfHashed(this.limits, key, hash));
       const slot = this.transactions.of(owner);
-      if (slot?.isOpen === false && !slot.admits(rowName(0, key), false, Infinity)) {
+      if (slot?.isOpen === false && !slot.admits(rowName(db, key), false, Infinity)) {
         const resume = this.#readAgain(read, isConfirmed);
-        return slot.wait(rowName(0, key), false, {
+        return slot.wait(rowName(db, key), false, {
           untilMs: reader.untilMs,
           resume,
           failed: (error) => reader.failed(error),
@@ -198,14 +228,14 @@ export class Executor {
         owner.checkServing();
         return owner.confirm(reader, this.#readAgain(read, true));
       }
-      const view = this.#view.of(owner.read(key), owner.slot);
+      const view = this.#view.of(owner.read(key, db), owner.slot);
       if (owner.ttlMs(view.expiresAtMs) === 0) {
-        return this.#expire(owner.slot, 0, key, {
+        return this.#expire(owner.slot, db, key, {
           done: this.#readAgain(read, isConfirmed),
           failed: (error) => reader.failed(error),
         });
       }
-      this.engine.victims.touch(owner.slot, 0, packedKey(key));
+      this.engine.victims.touch(owner.slot, db, packedKey(key));
       const value = command.run(view);
       if (value === undefined) reader.notFound();
       else reader.found(value, view.version, owner.wireTtlMs(view.expiresAtMs));
@@ -238,7 +268,7 @@ export class Executor {
       const nowMs = this.#checkDeadline(writer);
       const owner = this.ownership.ownerAt(slotOfHashed(this.limits, request.key, request.hash));
       const slot = this.transactions.of(owner);
-      if (slot?.isOpen === false && !slot.admits(rowName(0, request.key), true, priority)) {
+      if (slot?.isOpen === false && !slot.admits(rowName(request.db ?? 0, request.key), true, priority)) {
         return this.#waitForKey(slot, request, writer);
       }
       if (owner.memoryShare >= MEMORY_SHARES.full && !writer.awaitsExpiry) {
@@ -275,7 +305,7 @@ export class Executor {
   #waitForKey(slot: SlotTransactions, request: WriteRequest, writer: Writer): void {
     const release = this.uncommitted.park(request);
     if (release === undefined) throw new KvError("unavailable", `${this.uncommitted.why}; nothing was done`);
-    slot.wait(rowName(0, request.key), true, {
+    slot.wait(rowName(request.db ?? 0, request.key), true, {
       untilMs: writer.untilMs,
       resume: (priority) => this.#lockAndWrite(release(), writer, true, priority),
       failed: (error) => {
@@ -298,6 +328,7 @@ export class Executor {
 
 interface Read {
   readonly command: ReadCommand;
+  readonly db: number;
   /** The key, as a binary string. */
   readonly key: string;
   readonly hash: number;
@@ -341,4 +372,26 @@ function keyFault(key: Uint8Array, bytesMax: number): KvError | undefined {
 function ttlFault(ttlMs: number): KvError | undefined {
   if (ttlMs <= TTL_MS_MAX) return undefined;
   return new KvError("invalid", `the TTL is ${ttlMs} ms, over the limit of ${TTL_MS_MAX} ms (100 years)`);
+}
+
+function sessionTtlFault(ttlMs: number): KvError | undefined {
+  if (ttlMs <= SESSION_TTL_MS_MAX) return undefined;
+  return new KvError(
+    "invalid",
+    `the session's TTL is ${ttlMs} ms, over the limit of ${SESSION_TTL_MS_MAX} ms (a day)`,
+  );
+}
+
+function sessionIdFault(id: string): KvError | undefined {
+  if (id.length === SESSION_ID_BYTES) return undefined;
+  return new KvError("invalid", `the session's id has ${id.length} bytes; it must have ${SESSION_ID_BYTES}`);
+}
+
+/** Why the write cannot attach its key to the session that it names; undefined if it can, or names none. */
+function attachmentFault({ command, key, session, ttlMs }: IncomingWrite): KvError | undefined {
+  if (session === undefined) return undefined;
+  if (command !== COMMANDS.put || ttlMs !== 0) {
+    return new KvError("invalid", "only a put without a TTL can attach a key to a session");
+  }
+  return sessionIdFault(session) ?? keyFault(key, SESSION_KEY_BYTES_MAX);
 }

@@ -1,6 +1,12 @@
 /** Serves `KV.Operate`, the stream that kv's own client uses: batching, flow control and fairness. */
 
-import type { Command, TransactionCommand, WriteCommand } from "../../keyspace/native/command.ts";
+import { databaseRefusal } from "../../acl/rights.ts";
+import type {
+  Command,
+  SessionCommand,
+  TransactionCommand,
+  WriteCommand,
+} from "../../keyspace/native/command.ts";
 import { commandOf, COMMANDS, conditionFrom } from "../../keyspace/native/table.ts";
 import { assert } from "../../platform/assert.ts";
 import { readBinary } from "../../platform/bytes.ts";
@@ -169,7 +175,7 @@ export class OperateStream implements Incoming<OperationBatch>, Runnable {
   #mustWait: ((nowMs: number) => boolean) | undefined = undefined;
 
   constructor(
-    private readonly executor: Pick<Executor, "read" | "write" | "transact">,
+    private readonly executor: Pick<Executor, "read" | "write" | "transact" | "session">,
     private readonly clock: Clock,
     private readonly outgoing: Replies<ReplyBatch>,
     private readonly senders = new Senders(),
@@ -305,18 +311,30 @@ export class OperateStream implements Incoming<OperationBatch>, Runnable {
         continue;
       }
       if (command.access === "read") this.#waitingGets++;
-      const refusal = command.run && this.caller.refusal(command.access, operation.key);
+      const refusal = this.#refusal(command, operation);
       if (refusal !== undefined) reply.failed(refusal);
       else if (untilMs <= nowMs) reply.failed(EXPIRED);
+      else if ("action" in command) this.#session(command, operation, reply);
       else if (command.run === undefined) {
         void this.#transact(command, operation, clientId, lowestUnfinished, reply);
       } else if (command.access === "write") {
         this.#write(command, operation, clientId, lowestUnfinished, reply);
-      } else this.executor.read(command, operation.key, reply, this.#waitingGets <= DEFERRED_GETS_MAX);
+      } else {
+        const mayWait = this.#waitingGets <= DEFERRED_GETS_MAX;
+        this.executor.read(command, operation.key, reply, mayWait, operation.db);
+      }
     }
     if (this.#next < operations.length) return;
     this.#batches.shift();
     this.#next = 0;
+  }
+
+  /** Why the caller may not run the operation. A transaction checks the rights to its keys itself. */
+  #refusal(command: Command, { key, db = 0 }: Operation): KvError | undefined {
+    const { access } = command;
+    const isTransaction = command.run === undefined && !("action" in command);
+    const ofKey = isTransaction ? undefined : this.caller.refusal(access, key);
+    return ofKey ?? databaseRefusal(this.caller, db);
   }
 
   #write(
@@ -332,6 +350,7 @@ export class OperateStream implements Incoming<OperationBatch>, Runnable {
       const clientId = sequence > 0 ? batchId : "";
       this.executor.write({
         command,
+        db: operation.db ?? 0,
         key,
         value,
         condition,
@@ -341,10 +360,22 @@ export class OperateStream implements Incoming<OperationBatch>, Runnable {
         retry,
         ttlMs,
         isLock: isLock(operation),
+        session: operation.session && readBinary(operation.session),
       }, reply);
     } catch (error) {
       reply.failed(asKvError(error));
     }
+  }
+
+  #session(
+    command: SessionCommand,
+    { key, session = EMPTY, ttlMs }: Operation,
+    reply: PendingOperation,
+  ): void {
+    this.executor.session(command, key, readBinary(session), ttlMs).then(
+      (outcome) => reply.done(outcome, 0, 0),
+      (error) => reply.failed(asKvError(error)),
+    );
   }
 
   async #transact(
@@ -358,6 +389,7 @@ export class OperateStream implements Incoming<OperationBatch>, Runnable {
     let result: TxnReply;
     try {
       result = await this.executor.transact({
+        db: operation.db ?? 0,
         key,
         request: transactionOf(operation, command),
         identity: { clientId: sequence > 0 ? batchId : "", sequence, lowestUnfinished, retry },
@@ -400,7 +432,9 @@ function bytesOf({ value, error }: Reply): number {
 }
 
 /** Decodes the transaction in an operation. Throws KvError `invalid` unless it is a request of the operation's kind. */
-function transactionOf({ value, condition, ttlMs }: Operation, { access }: TransactionCommand): TxnRequest {
+function transactionOf(operation: Operation, { access }: TransactionCommand): TxnRequest {
+  const { value, condition, ttlMs, session } = operation;
+  if (session !== undefined) throw new KvError("invalid", "a transaction cannot attach keys to a session");
   let request: TxnRequest;
   try {
     request = TxnRequest.decode(new WireReader(value, REQUEST_ELEMENTS_MAX));

@@ -33,6 +33,8 @@ const COMMITTED = new Uint8Array(0);
  * trusted.
  */
 export interface IncomingTransaction extends Pick<Batch, "untilMs" | "isAbandoned"> {
+  /** The database of all its keys. Default: 0. */
+  readonly db?: number;
   /** The transaction runs at the slot of this key. */
   readonly key: Uint8Array;
   readonly request: TxnRequest;
@@ -45,7 +47,7 @@ export interface IncomingTransaction extends Pick<Batch, "untilMs" | "isAbandone
  * its keys.
  */
 export interface Validator {
-  readFault(key: Uint8Array): KvError | undefined;
+  readFault(key: Uint8Array, db: number): KvError | undefined;
   writeFault(write: Omit<WriteRequest, "key" | "hash"> & { readonly key: Uint8Array }): KvError | undefined;
 }
 
@@ -64,7 +66,7 @@ export class NativeTransactions {
   /** Runs the transaction, and resolves with its reply. Rejects with KvError. */
   async run(incoming: IncomingTransaction): Promise<TxnReply> {
     const transaction = this.#checked(incoming);
-    const { conditions, writes, reads } = transaction;
+    const { db, conditions, writes, reads } = transaction;
     const keys = [...writes.map(({ key }) => key), ...reads, ...conditions.map(({ key }) => key)];
     const requestBytes = sum(keys, (key) => key.length + ENTRY_BYTES) +
       sum(writes, ({ value }) => value.length);
@@ -80,7 +82,7 @@ export class NativeTransactions {
     try {
       hold(0);
       return await this.#complete(incoming, {
-        keys: keys.map((key) => rowName(0, readBinary(key))),
+        keys: keys.map((key) => rowName(db, readBinary(key))),
         connection: 0,
         age: incoming.request.age,
         stay: true,
@@ -99,7 +101,7 @@ export class NativeTransactions {
 
   /** Submits the transaction until it has a result. Only a batch of the kind `read` may come back without one. */
   async #complete(incoming: IncomingTransaction, first: RunnableUnit): Promise<TxnReply> {
-    const { key, request, caller, isAbandoned } = incoming;
+    const { db = 0, key, request, caller, isAbandoned } = incoming;
     const nowMs = this.clock.monotonicMs();
     const untilMs = incoming.untilMs - Math.min(REPLY_MS, (incoming.untilMs - nowMs) / 2);
     const isWrite = request.writes.length > 0;
@@ -108,7 +110,7 @@ export class NativeTransactions {
       slot: slotOfBytes(this.layout, key),
       caller,
       identity: isWrite ? incoming.identity : NO_IDENTITY,
-      requestHash: isWrite ? requestHash(request) : 1,
+      requestHash: isWrite ? requestHash(request, db) : 1,
       untilMs,
       isAbandoned,
     };
@@ -137,25 +139,25 @@ export class NativeTransactions {
    * Validates the request, and returns its transaction. All limits and rights are checked first, so that the error does
    * not depend on whether the conditions hold.
    */
-  #checked({ key, request, identity, caller }: IncomingTransaction): Transaction {
+  #checked({ db = 0, key, request, identity, caller }: IncomingTransaction): Transaction {
     const { conditions, writes, reads } = request;
     checkShape(request);
     for (const each of [key, ...reads, ...conditions.map(({ key }) => key)]) {
-      const fault = this.validator.readFault(each) ?? caller.refusal("read", each);
+      const fault = this.validator.readFault(each, db) ?? caller.refusal("read", each);
       if (fault !== undefined) throw fault;
     }
     for (const { key, value, ttlMs, delete: isDelete } of writes) {
       if (isDelete && (value.length > 0 || ttlMs > 0)) throw invalid("a delete takes no value and no TTL");
       const command = isDelete ? COMMANDS.delete : COMMANDS.put;
       const fault = caller.refusal("write", key) ??
-        this.validator.writeFault({ command, key, value, ttlMs, condition: undefined, ...identity });
+        this.validator.writeFault({ command, db, key, value, ttlMs, condition: undefined, ...identity });
       if (fault !== undefined) throw fault;
     }
     const required = conditions.map(({ key, condition }) => {
       if (condition === undefined) throw invalid("a condition has neither a version nor absent: true");
       return { key, condition: conditionFrom(condition) };
     });
-    return { conditions: required, writes, reads };
+    return { db, conditions: required, writes, reads };
   }
 }
 
@@ -176,7 +178,7 @@ function checkShape({ conditions, writes, reads, reserve }: TxnRequest): void {
  * The hash that tells a retry from another request under the same write ID. It is stored with the outcome, so its
  * formula must never change.
  */
-function requestHash({ conditions, writes }: TxnRequest): number {
+function requestHash({ conditions, writes }: TxnRequest, db: number): number {
   const bytes = TxnRequest.encode({
     conditions,
     writes,
@@ -185,7 +187,7 @@ function requestHash({ conditions, writes }: TxnRequest): number {
     age: 0,
     reserve: false,
   });
-  return mix(crc32(bytes.finish(), 0), COMMANDS.transaction.code) || 1;
+  return mix(crc32(bytes.finish(), db), COMMANDS.transaction.code) || 1;
 }
 
 function sum<T>(items: readonly T[], numberOf: (item: T) => number): number {

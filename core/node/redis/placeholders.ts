@@ -13,7 +13,7 @@ import type { PlaceholderRequest } from "../../../proto/gen/kv/v1/redis.ts";
 import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";
 
 /** The memory limit for the placeholders of one stream. Each counts {@link ENTRY_BYTES}, and so does each key. */
-const BYTES_MAX = 32 << 20;
+const BYTES_MAX = 64 << 20;
 const ENTRY_BYTES = 256;
 
 export class Placeholders {
@@ -30,7 +30,7 @@ export class Placeholders {
   ) {}
 
   find(slot: number, connection: number): Placeholder | undefined {
-    return this.#entries.get(idOf(slot, connection))?.placeholder;
+    return this.#entries.size === 0 ? undefined : this.#entries.get(idOf(slot, connection))?.placeholder;
   }
 
   /**
@@ -38,7 +38,7 @@ export class Placeholders {
    * more. Throws KvError if this node cannot keep the place.
    */
   update(request: PlaceholderRequest): number {
-    const { slot, connection, isRenewal, age } = request;
+    const { slot, connection, isRenewal, age, isWide, givesWay } = request;
     const id = idOf(slot, connection);
     if (request.isOver || (!isRenewal && request.areAllSent && this.#haveRun(connection))) {
       this.#remove(id);
@@ -56,7 +56,8 @@ export class Placeholders {
     if (this.#bytes + bytes > BYTES_MAX) {
       throw new KvError("too-large", `the keys of this user's closed connections exceed ${BYTES_MAX} bytes`);
     }
-    entry ??= { placeholder: this.transactions.keepPlace(slot), bytes: 0 };
+    const terms = { caller: this.caller, isWide, givesWay };
+    entry ??= { placeholder: this.transactions.keepPlace(slot, terms), bytes: 0 };
     this.#entries.set(id, entry);
     entry.bytes += bytes;
     this.#bytes += bytes;

@@ -417,7 +417,18 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
       runnable.push(each);
     }
     const isAbandoned = this.#isAbandoned;
-    return { kind, slot, caller, units: runnable, identity, requestHash, untilMs: Infinity, isAbandoned };
+    const placeholderOf = (connection: number) => this.#placeholders.find(slot, connection);
+    return {
+      kind,
+      slot,
+      caller,
+      units: runnable,
+      identity,
+      requestHash,
+      untilMs: Infinity,
+      isAbandoned,
+      placeholderOf,
+    };
   }
 
   readonly #isAbandoned = (): boolean => this.#isClosed;

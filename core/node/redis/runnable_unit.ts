@@ -63,6 +63,10 @@ export class RunnableRedisUnit implements RunnableUnit {
     return this.unit.isLarge;
   }
 
+  get isLeftBehind(): boolean | undefined {
+    return this.unit.isLeftBehind;
+  }
+
   get bundled(): number | undefined {
     return this.unit.isBundle ? this.unit.calls.length : undefined;
   }

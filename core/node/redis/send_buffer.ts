@@ -8,7 +8,7 @@ import { fieldBytes, fieldHead } from "../../../proto/wire.ts";
 /**
  * The results and notifications that a node has for a front end in one turn are sent in one message, up to this size.
  */
-const MESSAGE_BYTES = 256 << 10;
+export const MESSAGE_BYTES = 256 << 10;
 /** A result or notification for a front end that is larger than this is sent in parts of this size. */
 export const PART_BYTES = 1 << 20;
 /**
@@ -16,7 +16,7 @@ export const PART_BYTES = 1 << 20;
  */
 const EVENT_BYTES = 48;
 /** The event loop turns after this many bytes of parts have been sent, even if the transport never asks to wait. */
-const TURN_BYTES = 8 << 20;
+export const TURN_BYTES = 8 << 20;
 /**
  * The buffer is full when the events that are small enough to be sent whole add up to this size. Larger events are sent
  * in parts, and have their own limit, `PART_BYTES_MAX`.

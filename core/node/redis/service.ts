@@ -1,7 +1,7 @@
 /** The node's end of the service `Redis`: what the streams of all front ends share, and what committed records cause. */
 
 import { databaseOfFloor, isRaisedFloor } from "../../keyspace/floors.ts";
-import { type Effect } from "../../keyspace/rows.ts";
+import { type Effect, RowType } from "../../keyspace/rows.ts";
 import type { KeyLayout } from "../../platform/limits.ts";
 import type { Clock, Services, World } from "../../platform/ports.ts";
 import { isDatabase } from "../../platform/spaces.ts";
@@ -110,6 +110,10 @@ export class RedisService {
     if (outcome === Outcome.Deleted) return notify("g", "del");
     if (outcome === Outcome.Added) return notify("$", "incrby");
     if (outcome !== Outcome.Created && outcome !== Outcome.Updated) return;
+    // Of the native writes, only a change of the TTL leaves another type than a string.
+    if (row !== undefined && row.type !== RowType.String) {
+      return notify("g", row.expiresAtMs ? "expire" : "persist");
+    }
     if (outcome === Outcome.Created) notify("n", "new");
     else notify("o", "overwritten");
     notify("$", "set");

@@ -5,7 +5,7 @@ import type { Caller, Clock } from "../../platform/ports.ts";
 import { excerpt } from "../../platform/text.ts";
 import type { IndexBuilds } from "../../replication/index_builds.ts";
 import type { Ownership } from "../../replication/ownership.ts";
-import { type NodeRef, sameRef } from "../../ring/ring.ts";
+import { type NodeRef, type Ring, sameRef } from "../../ring/ring.ts";
 import type { IndexBuild, Indexes } from "./indexes.ts";
 import { leftOutOf } from "./left_out.ts";
 import type { IndexesStatus, LeftOutDocuments } from "../../../proto/gen/kv/v1/kv.ts";
@@ -29,7 +29,7 @@ interface Parts {
 /** The state of the indexes of the replicas that are in sync. */
 interface Survey {
   readonly atMs: number;
-  readonly ringVersion: number | undefined;
+  readonly ring: Ring | undefined;
   readonly inSync: ReadonlySet<number>;
   /** The indexes that cannot serve, by slot. */
   readonly builds: ReadonlyMap<number, readonly IndexBuild[]>;
@@ -133,9 +133,11 @@ export class BuildWatch implements IndexBuilds {
     const { self, clock, indexes, ownership: { ring } } = this.parts;
     const atMs = clock.monotonicMs();
     const last = this.#last;
-    if (last !== undefined && last.ringVersion === ring?.version && atMs < last.atMs + SURVEY_MS) return last;
+    if (last !== undefined && last.ring === ring && atMs < last.atMs + SURVEY_MS) return last;
     const isInSync = (slot: number) => ring!.slots[slot]!.isr.some((ref) => sameRef(ref, self));
-    const inSync = new Set(ring?.slots.keys().filter(isInSync));
+    const inSync = last !== undefined && last.ring === ring
+      ? last.inSync
+      : new Set(ring?.slots.keys().filter(isInSync));
     const unready = indexes.builds();
     // A definition that cannot be read is the same on all nodes, and is not among these.
     const names = new Set(indexes.all.map(({ entry }) => entry.name));
@@ -145,7 +147,7 @@ export class BuildWatch implements IndexBuilds {
     );
     const awaited = this.parts.awaitsCatalog() ? inSync : this.#awaitedAmong(inSync, builds, atMs);
     if (inSync.size > 0 && awaited.size === 0) this.#isStarting = false;
-    return this.#last = { atMs, ringVersion: ring?.version, inSync, builds, awaited, indexCount: names.size };
+    return this.#last = { atMs, ring, inSync, builds, awaited, indexCount: names.size };
   }
 
   #awaitedAmong(inSync: ReadonlySet<number>, builds: Survey["builds"], nowMs: number): Set<number> {

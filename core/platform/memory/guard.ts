@@ -2,6 +2,7 @@
 
 import { assert } from "../assert.ts";
 import type { Cancel, MemoryGuard, World } from "../ports.ts";
+import { Trouble } from "../troubles.ts";
 import { size } from "../quantities.ts";
 import type { Heap } from "./heap.ts";
 
@@ -27,7 +28,6 @@ const WORKING_SHARES = { smallBudget: 0.9, largeBudget: 0.2 } as const;
 const COLLECTED_GROWTH_SHARE = 1 / 16;
 const COLLECTION_PAUSES = 20;
 const PASSED_BYTES_MAX = 8 * MIB;
-const LOG_PERIOD_MS = 60_000;
 
 /** The real memory guard. It measures the main thread's heap, and counts what the threads of workers have reserved. */
 export class HeapGuard implements MemoryGuard {
@@ -43,7 +43,7 @@ export class HeapGuard implements MemoryGuard {
   /** The bytes copied to or from threads since {@link passed} last collected garbage. */
   #passedBytes = 0;
   #nextCollectionMs = -Infinity;
-  #loggedMs = -Infinity;
+  #shortage: Trouble | undefined;
 
   constructor(
     readonly budgetBytes: number,
@@ -60,7 +60,8 @@ export class HeapGuard implements MemoryGuard {
     if (this.#freeBytes() >= bytes) return true;
     if (this.#isWorthCollecting()) this.#collect(bytes);
     if (this.#freeBytes() >= bytes) return true;
-    this.#logShortage();
+    this.#shortage ??= new Trouble(this.world, "busy-memory");
+    this.#shortage.report(`the budget is ${size(this.budgetBytes)}`);
     return false;
   }
 
@@ -167,16 +168,5 @@ export class HeapGuard implements MemoryGuard {
     const endMs = this.world.clock.monotonicMs();
     this.#nextCollectionMs = endMs + COLLECTION_PAUSES * (endMs - startMs);
     this.#liveBytes = this.heap.usedBytes();
-  }
-
-  #logShortage(): void {
-    const nowMs = this.world.clock.monotonicMs();
-    if (nowMs - this.#loggedMs < LOG_PERIOD_MS) return;
-    this.#loggedMs = nowMs;
-    this.world.log(
-      "warn",
-      `commands and replies fill the memory budget of ${size(this.budgetBytes)}, so large ones wait; ` +
-        "if that lasts, add memory (memoryBytesMax)",
-    );
   }
 }

@@ -19,6 +19,8 @@ const COPIES_OF_REQUEST = 6;
  * the bytes that it counts, and the upper bound keeps that within V8's heap.
  */
 const SUBSCRIPTIONS = { share: 1 / 32, bytesMin: 32 * MIB, bytesMax: 256 * MIB } as const;
+/** The limit on the memory of one command, as a share of the budget up to a bound. */
+const COMMAND = { share: 1 / 3, bytesMax: 2 ** 31 } as const;
 /** The size of V8's young generation, as scripts/permissions.sh sets it. */
 const YOUNG_BYTES = 32 * MIB;
 
@@ -35,6 +37,11 @@ export function scaled(fullBytes: number, budgeted: Budgeted): number {
 export function requestBytesMax(budgeted: Budgeted): number {
   const freeBytes = (budgeted?.budgetBytes ?? Infinity) - RESTING_BYTES;
   return MIB * Math.ceil(freeBytes / COPIES_OF_REQUEST / MIB);
+}
+
+/** The most memory that one command may hold for its request, rows, messages and reply. */
+export function commandBytesMax(budgeted: Budgeted): number {
+  return Math.min(COMMAND.bytesMax, Math.floor(COMMAND.share * (budgeted?.budgetBytes ?? Infinity)));
 }
 
 /** Returns the limit on the bytes of one user's pub/sub subscriptions at one front end, in whole MiB. */

@@ -9,8 +9,8 @@ import type { ByteReceiver, ByteStream } from "../../platform/sockets.ts";
 /** A connection to the source. Its writes are small, and never wait. */
 export type SourceStream = Pick<ByteStream, "write" | "destroy">;
 
-/** What a source tells of its modules. */
-export interface SourceModules extends Pick<SourceConf, "bloomDefaults"> {
+/** What a source tells of its modules and their defaults. */
+export interface SourceModules extends Pick<SourceConf, "bloomDefaults" | "streamWindow"> {
   readonly jsonDialect?: JsonDialect | undefined;
 }
 

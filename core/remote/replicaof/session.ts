@@ -70,6 +70,7 @@ export class PsyncSession implements Disposable {
       source,
       position,
       jsonDialect: told.jsonDialect ?? jsonDialect,
+      streamWindow: told.streamWindow ?? endpoint.streamWindow,
       lagBytes: 0,
       isPartial: false,
       state: "connected",

@@ -1,6 +1,7 @@
 /** The real ports of following a Redis: sockets, the clock and temporary files. */
 
 import { askBloomDefaults } from "./bloom_defaults.ts";
+import { askStreamWindow } from "./stream_defaults.ts";
 import type { PsyncPorts, SourceModules, SourceNodes } from "./ports.ts";
 import { addressOf, type Endpoint, type HostPort } from "../endpoint.ts";
 import { openSocket } from "../socket.ts";
@@ -92,7 +93,7 @@ export async function isClusterNode(redis: RedisConnection): Promise<boolean> {
 
 async function modulesOf(redis: RedisConnection, info: string): Promise<SourceModules> {
   const bloomDefaults = /^module:name=bf,/m.test(info) ? await askBloomDefaults(redis) : {};
-  return { jsonDialect: jsonDialectOf(info), bloomDefaults };
+  return { jsonDialect: jsonDialectOf(info), bloomDefaults, streamWindow: await askStreamWindow(redis) };
 }
 
 /** Returns the JSON module that a reply of INFO names, or else the one that such a server would load. */

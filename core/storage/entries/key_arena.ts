@@ -9,6 +9,10 @@ const PAGE_BYTES = 1 << PAGE_BITS;
 const COPIED_BYTEWISE_MAX = 64;
 /** This many empty slabs keep their memory, so that keys which come and go allocate none. */
 const SPARE_SLABS = 16;
+/** The arena is fragmented if its slabs take this many times the bytes of its keys. */
+const FRAGMENTED_FACTOR = 1.5;
+/** Keys move out of a slab that they fill to less than this share. With all such slabs gone, it is not fragmented. */
+const THIN_SHARE = 0.75;
 /**
  * A shared dummy buffer, which stands in for the memory of each empty slab of keys that has freed its own. It is never
  * written. A background sort may still read a deleted key's address, and must not fail.
@@ -55,9 +59,35 @@ export class KeyArena {
     return PAGE_BYTES * this.#pages.filter(({ buffer }) => buffer !== NO_MEMORY).length;
   }
 
+  /** Whether keys should be moved by {@link compact}. Each block size may have one slab that is nearly empty. */
+  get isFragmented(): boolean {
+    return this.slabBytes > FRAGMENTED_FACTOR * this.liveBytes + PAGE_BYTES * this.#open.size;
+  }
+
   /** Stores the key and returns its address. */
   add(key: PackedKey): number {
-    const size = blockSizeOf(key.text.length);
+    const at = this.#allocate(blockSizeOf(key.text.length));
+    key.copyTo(this.#views[at / PAGE_BYTES | 0]!, at & PAGE_BYTES - 1);
+    return at;
+  }
+
+  /** Moves a key out of a thin slab, into the one that is being filled. Returns the key's address, moved or not. */
+  compact(at: number, length: number): number {
+    const size = blockSizeOf(length);
+    const number = Math.floor(at / PAGE_BYTES);
+    const slab = this.#slabs[number]!;
+    const isThin = !isFull(slab, size) && slab.live * size < THIN_SHARE * PAGE_BYTES;
+    if (!isThin || slab === this.#open.get(size)!.at(-1)) return at;
+    const to = this.#allocate(size);
+    const start = at & PAGE_BYTES - 1;
+    const bytes = this.#pages[number]!.subarray(start, start + length);
+    this.#pages[Math.floor(to / PAGE_BYTES)]!.set(bytes, to & PAGE_BYTES - 1);
+    this.remove(at, length);
+    return to;
+  }
+
+  /** Returns the address of a free block of this size. */
+  #allocate(size: number): number {
     const open = this.#open.get(size) ?? this.#open.set(size, []).get(size)!;
     if (open.length === 0) enlist(this.#emptySlab(), open);
     const slab = open[open.length - 1]!;
@@ -65,7 +95,6 @@ export class KeyArena {
     slab.live++;
     if (isFull(slab, size)) open.pop();
     this.liveBytes += size;
-    key.copyTo(this.#views[slab.address / PAGE_BYTES]!, offset);
     return slab.address + offset;
   }
 

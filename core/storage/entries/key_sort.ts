@@ -40,21 +40,19 @@ interface KeyCopies {
  * Such a row ends up anywhere, but it does not disturb the order of the others.
  */
 export function* sortRows(places: Places, rows: Uint32Array): Steps<Uint32Array> {
-  const addresses = new Float64Array(rows.length);
+  const addresses = new Float64Array(STEP_ROWS);
   // Integer offsets are faster, but reach only 4 GiB. Half of that is left for keys that are written between the steps.
   const starts = new (places.liveBytes < 2 ** 31 ? Uint32Array : Float64Array)(rows.length + 1);
   const order = new Uint32Array(rows.length);
   yield* inSteps(0, rows.length, (start, end) => {
-    for (let i = start; i < end; i++) {
-      order[i] = i;
-      addresses[i] = places.keyAddress(rows[i]!);
-    }
+    for (let i = start; i < end; i++) order[i] = i;
     for (let i = start; i < end; i++) starts[i + 1] = starts[i]! + places.keyBytes(rows[i]!);
     return (end - start) * MISS_COST;
   });
   const bytes = new Uint8Array(starts[rows.length]!);
   yield* inSteps(0, rows.length, (start, end) => {
-    places.copyKeys(addresses.subarray(start, end), bytes, starts.subarray(start, end + 1));
+    for (let i = start; i < end; i++) addresses[i - start] = places.keyAddress(rows[i]!);
+    places.copyKeys(addresses.subarray(0, end - start), bytes, starts.subarray(start, end + 1));
     return (end - start) * MISS_COST + (starts[end]! - starts[start]!) / BYTES_PER_UNIT;
   });
   yield* new RadixSort({ bytes, starts }, order).run();

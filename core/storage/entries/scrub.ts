@@ -94,7 +94,9 @@ export class Scrub {
       return undefined;
     }
     for (const range of scan.broken.splice(0)) this.#broken(scan.file, range);
-    void scan.prefetch(STEP_BYTES);
+    // A prefetch opens the file in a thread, which costs as much as a step. So one serves a whole window.
+    const isInNewWindow = Math.floor(scan.offset / WINDOW_BYTES) > Math.floor(from / WINDOW_BYTES);
+    if (from === 0 || isInNewWindow) void scan.prefetch(WINDOW_BYTES);
     return scan.offset - from;
   }
 

@@ -3,6 +3,7 @@
 import { known } from "../../platform/assert.ts";
 import { ByteReader, bytesFromBinary, ByteWriter, readBinary } from "../../platform/bytes.ts";
 import { fnv1a32Binary } from "../../ring/keys.ts";
+import { effectsOf } from "../log/effects.ts";
 import { type LogRecord, noteVersion, Outcome, RecordKind } from "../log/record.ts";
 
 export const CLIENT_ID_BYTES = 16;
@@ -73,7 +74,7 @@ export class ClientSessions {
     let session = this.#clients.get(clientId);
     if (session === undefined) this.#clients.set(clientId, session = new StoredSession());
     const { epoch, outcome, requestHash } = record;
-    const sum = outcome === Outcome.Added ? Number(readBinary(record.value)) : 0;
+    const sum = outcome === Outcome.Added ? Number(readBinary(valuePutBy(record))) : 0;
     const lsn = record.kind === RecordKind.Note ? noteVersion(record.value) : record.lsn;
     session.lastLsn = record.lsn;
     if (record.lowestUnfinished > session.lowestUnfinished) {
@@ -347,4 +348,10 @@ export function sessionsToBytes(sessions: ClientSessions): Uint8Array {
 /** Decodes the sessions of a snapshot. Empty input means no sessions. */
 export function sessionsFromBytes(bytes: Uint8Array): SavedSessions {
   return bytes.length === 0 ? { forgotten: "", clients: [] } : readSessions(new ByteReader(bytes));
+}
+
+/** The value that a native write has stored. Outside database 0 its record has effects, of which the key's is the first. */
+function valuePutBy(record: LogRecord): Uint8Array {
+  if (record.kind !== RecordKind.Many) return record.value;
+  return known(effectsOf(record)[0]?.row, "the row that a write has stored").value;
 }

@@ -392,7 +392,7 @@ class Group {
   readonly waiting: (() => void)[] = [];
 }
 
-const KEPT_BUFFER_BYTES = 8 << 20;
+export const KEPT_BUFFER_BYTES = 8 << 20;
 
 /**
  * A segment is preallocated in steps of this size, or at once if it is smaller. A sync is faster if the file's length

@@ -63,7 +63,7 @@ const WISH_MS = 100;
  */
 const SILENT_MS = 12_000;
 /** A reply to a fetch ends after the row that takes it to this size. */
-const FETCHED_BYTES = 512 << 10;
+export const FETCHED_BYTES = 512 << 10;
 
 const NO_GRANT: Grant = { id: NO_MARK, through: NO_MARK, names: [], lost: false, lsn: 0 };
 
@@ -319,7 +319,7 @@ export class Grantor {
     for (const name of names) {
       const { space, key } = decodeRowName(name);
       const info = engine.rowInfo(owner.slot, space, key);
-      if (info === undefined || (isBrief && isLeftUnread(info))) continue;
+      if (info === undefined || (isBrief && isLeftUnread(space, info))) continue;
       yield readBinary(name);
       if ((bytes += info.valueBytes) >= FETCHED_BYTES) return;
     }

@@ -47,7 +47,7 @@ const REST_MS = 250;
  */
 export const EXCHANGE_BYTES = 2 << 20;
 /** The most bytes that may await write-back to one grantor. Beyond this, units that write its keys wait. */
-const BACKLOG_BYTES_MAX = 1 << 20;
+export const BACKLOG_BYTES_MAX = 1 << 20;
 /** The limit on the total size of the names that a holder has from one grantor, or asks it for. */
 export const NAME_BYTES_MAX = 256 << 10;
 /**
@@ -308,9 +308,10 @@ export class Holding {
 
   /** Whether the grantor, or the key's present holder, does not reply. */
   isStuck(key: RowName, nowMs: number): boolean {
-    if (this.has(key)) return false;
-    if (nowMs - (this.#inFlight?.exchange.sentMs ?? nowMs) >= this.parts.latency.scale(STUCK_MS)) return true;
-    if (this.#reply === undefined || this.#reply.message.overdue.length === 0) return false;
+    const isSilent = nowMs - (this.#inFlight?.exchange.sentMs ?? nowMs) >= this.parts.latency.scale(STUCK_MS);
+    // Each poll of a batch asks for all its keys, so the lookup comes last.
+    if (isSilent) return !this.has(key);
+    if (this.#reply === undefined || this.#reply.message.overdue.length === 0 || this.has(key)) return false;
     return overlapping(
       new Map(this.#reply.message.overdue.map((name) => [readBinary(name), true])),
       key,
@@ -345,7 +346,7 @@ export class Holding {
       if (!isLongLived) this.#restsUntilMs = 0;
       const idleMs = isLongLived ? longMs : keyMs;
       if (!isCrowded && nowMs - atMs < idleMs) continue;
-      if (this.parts.pins.defends(name, this.grantor, Infinity)) use.pinnedMs = nowMs;
+      if (this.parts.pins.keeps(name, this.grantor, Infinity)) use.pinnedMs = nowMs;
       else if (isCrowded || nowMs - pinnedMs >= unusedMs) this.#leave(name);
     }
     if (this.#inFlight === undefined && this.#isCommitted(this.#unsent[0]?.position.number ?? Infinity)) {
@@ -507,7 +508,7 @@ export class Holding {
 
   #obeyRecalls(): void {
     for (const [name, { recall }] of this.#inUse) {
-      if (recall !== undefined && !this.parts.pins.defends(name, this.grantor, recall)) this.#leave(name);
+      if (recall !== undefined && !this.parts.pins.keeps(name, this.grantor, recall)) this.#leave(name);
     }
     this.#hasRecalls = this.#inUse.values().some(({ recall }) => recall !== undefined);
   }

@@ -15,11 +15,11 @@ import {
 export const delegation = methodsOf(DelegationDefinition, Infinity);
 
 /** Small messages of one turn share a frame up to this size. A larger one goes alone. */
-const FRAME_BYTES = 256 << 10;
+export const FRAME_BYTES = 256 << 10;
 /**
  * The most bytes that are queued for a blocked stream, so that a burst of fetched rows is not dropped and read again.
  */
-const WAITING_BYTES_MAX = 8 << 20;
+export const WAITING_BYTES_MAX = 8 << 20;
 /**
  * An upper bound on the protobuf encoding of a `SlotMessage` without its lists and strings: its numbers and field tags.
  * `ELEMENT_BYTES` bounds the same overhead for each element of a list.

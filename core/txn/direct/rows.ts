@@ -8,6 +8,7 @@ import type { Caller } from "../../platform/ports.ts";
 import type { SlotOwner } from "../../replication/slot_owner.ts";
 import { slotOfHashed } from "../../ring/keys.ts";
 import type { Entry } from "../../storage/entries/entries.ts";
+import type { RowInfo } from "../../storage/entries/key_index.ts";
 import { type PackedKey, packedKey } from "../../storage/packed_key.ts";
 import type { Grantor } from "../delegation/grantor.ts";
 import { readingOf } from "../delegation/grantor_clock.ts";
@@ -137,10 +138,19 @@ export class DirectRows extends UnitRows {
     const { parts, grantor } = this.home ?? this.#giveUpFor("command");
     const { caller, spend } = this.reader;
     if (parts.config.msn !== SINGLE_SLOT || !parts.owner.idle) giveUp();
-    return new RunDatabases(parts, grantor, { caller, spend }, {
+    const isLive = (row: RowInfo) => this.#isLive(parts.owner.slot, row);
+    return new RunDatabases(parts, grantor, { caller, spend, isLive }, {
       overlay: NO_WRITES,
       pendingLsn: 0,
     });
+  }
+
+  /** Whether the row has certainly not expired. A hash also does with its last field, which the index does not show. */
+  #isLive(slot: number, { type, expiresAtMs }: RowInfo): boolean {
+    if (type === RowType.Hash && this.parts.engine.rowCount(slot, Space.Timers) > 0) return false;
+    if (expiresAtMs === 0) return true;
+    const { offsetMs, reading } = this.#clockOf(slot);
+    return expiresAtMs - offsetMs > reading.earliestMs;
   }
 
   readonly version = giveUp;

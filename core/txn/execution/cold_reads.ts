@@ -69,7 +69,7 @@ export class ColdReads {
     const { busy, damage } = engine.slot(slot);
     if (busy !== undefined || damage !== undefined) return false;
     const info = need === "head" ? engine.rowInfo(slot, space, key) : undefined;
-    if (slot !== owner.slot || peek !== undefined) return info === undefined || !isLeftUnread(info);
+    if (slot !== owner.slot || peek !== undefined) return info === undefined || !isLeftUnread(space, info);
     return info?.type !== RowType.String && !owner.appender.pending.lastOfRow(space, key);
   }
 

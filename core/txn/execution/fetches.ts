@@ -5,8 +5,9 @@
 
 import { Refusal } from "../../keyspace/context.ts";
 import { RowType, Space } from "../../keyspace/rows.ts";
+import { capacityOf } from "../../keyspace/tree/capacity.ts";
 import { decodeHead } from "../../keyspace/tree/collection.ts";
-import { type Child, Page, PAGE_BYTES } from "../../keyspace/tree/page.ts";
+import { type Child, Page } from "../../keyspace/tree/page.ts";
 import { pageName } from "../../keyspace/tree/names.ts";
 import { stubIn } from "../../keyspace/tree/stub.ts";
 import type { Cell } from "./cell.ts";
@@ -158,7 +159,7 @@ export class Fetches {
       });
     }
     const pages = lacking.slice(0, Math.min(FEW_PAGES + 3 * here, UPCOMING_MAX));
-    this.#guessedBytes += pages.length * PAGE_BYTES;
+    this.#guessedBytes += pages.length * capacityOf(row.type, Infinity).leafBytesMax;
     return pages;
   }
 }

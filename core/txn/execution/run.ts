@@ -25,6 +25,7 @@ import { type Attempted, refused } from "./run_results.ts";
 import { type RunHooks, RunRows } from "./run_rows.ts";
 import { isHopeless, RECORD_BYTES_MAX, RECORD_ROWS_MAX, recordOverflow } from "./run_size.ts";
 import type { SlotParts } from "../slot.ts";
+import { OVERTAKEN, UndeclaredWrites } from "./undeclared_writes.ts";
 import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";
 
 /**
@@ -63,6 +64,7 @@ export class Run implements RunHooks {
   isLarge = false;
   /** The result of a sliced unit that is large, if it has run to its end all the same. Its effects are then kept. */
   largeReply: Uint8Array | undefined;
+  #undeclared: UndeclaredWrites | undefined;
   readonly #fuel: RunFuel;
   readonly #placement: RunPlacement;
   readonly #context: Context & { nowMs: number };
@@ -108,7 +110,7 @@ export class Run implements RunHooks {
     private readonly parts: SlotParts,
     private readonly access: KeyAccess,
     readonly mode: RunMode,
-    private readonly batch: Pick<Batch, "kind" | "caller" | "units">,
+    private readonly batch: Pick<Batch, "kind" | "caller" | "units" | "placeholderOf">,
     private readonly ages: readonly number[],
     private readonly drawn: number[][],
     readonly priority: number,
@@ -420,6 +422,13 @@ export class Run implements RunHooks {
       this.#rollBack();
       return { isBehindLong: true };
     }
+    if (!pins.isEmpty || this.#unit!.isLeftBehind) {
+      this.#undeclared ??= new UndeclaredWrites(this.batch, this.parts.owner.slot);
+      if (!this.#undeclared.admits(this.#unit!, rows.claims)) {
+        this.#rollBack();
+        return refused("unavailable", OVERTAKEN);
+      }
+    }
     if (growsFullIndex(this.parts, this.access, rows.overlay, this.#unit!)) {
       this.#rollBack();
       return this.#whenFull();
@@ -471,7 +480,9 @@ export class Run implements RunHooks {
    * large. If it has broken a limit that holds for large units too, its worker will refuse it.
    */
   #isOverLimit(outcome: Uint8Array | Abort, overflow: string | undefined): boolean {
-    if (outcome instanceof Refusal) return outcome.code === "too-large" && !this.#fuel.isExhausted;
+    if (outcome instanceof Refusal) {
+      return outcome.code === "too-large" && outcome.reason !== "out-of-memory" && !this.#fuel.isExhausted;
+    }
     if (outcome instanceof Redirect || outcome instanceof ScriptMissing) return false;
     if (overflow !== undefined && this.#before.isEmpty) return true;
     const { overlay, misses } = this.rows;

@@ -1,14 +1,16 @@
 /** Whole databases as an ordinary run sees them: the index of a single slot, its uncommitted records, and the overlay. */
 
 import { meetsPrefix, prefixName } from "../delegation/names.ts";
-import { Refusal, type ScannedKeys } from "../../keyspace/context.ts";
+import { Refusal, type ScannedKeys, type SessionMark } from "../../keyspace/context.ts";
 import type { Plan } from "../../keyspace/search/engine.ts";
 import type { Identified, IndexedDatabases, IndexPort } from "../../keyspace/redis/search/port.ts";
-import { ALL_HIGH_DATABASES, type RowName, rowName } from "../../keyspace/rows.ts";
+import { ALL_HIGH_DATABASES, type RowName, rowName, Space } from "../../keyspace/rows.ts";
+import { assert } from "../../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
-import { SINGLE_SLOT } from "../../platform/limits.ts";
+import { KEYS_PER_SIZE_CHECK, SINGLE_SLOT } from "../../platform/limits.ts";
 import { ALL_LOW_DATABASES, isDatabase, isHighDatabase } from "../../platform/spaces.ts";
 import { rangeOf } from "../../ring/keys.ts";
+import type { RowInfo } from "../../storage/entries/key_index.ts";
 import type { Grantor } from "../delegation/grantor.ts";
 import { isScanned, mayRead, refusalOfAll } from "./key_checks.ts";
 import type { Overlay } from "./overlay.ts";
@@ -19,9 +21,9 @@ import type { Caller } from "../../platform/ports.ts";
 import { distinct, TextMap } from "../../platform/text_map.ts";
 
 /** The most stored keys that one call returns. */
-const KEYS_MAX = 10_000;
+export const KEYS_MAX = 10_000;
 /** The most keys that a database may have before KEYS with a prefix starts to build the sorted index. */
-const UNSORTED_MAX = 256;
+export const UNSORTED_MAX = 256;
 /** The most rows that KEYS compares with its prefix one by one, while the sorted index is not built yet. */
 const WALKED_MAX = 200_000;
 const WALKED_ROWS_PER_FUEL = 16;
@@ -29,6 +31,11 @@ const WALKED_ROWS_PER_FUEL = 16;
 interface Hooks {
   readonly caller: Caller;
   spend(fuel: number): void;
+  /**
+   * Whether the index alone shows that a key has not expired. Only a direct read has this, since it sees nothing but
+   * committed rows, and needs no claims on them.
+   */
+  readonly isLive?: (row: RowInfo) => boolean;
 }
 
 /**
@@ -141,7 +148,9 @@ export class RunDatabases implements IndexedDatabases {
   scan(db: number, prefix: string, slot: number, from: number, count: number): ScannedKeys {
     const { engine } = this.parts;
     const uncommitted = this.#uncommitted(db, prefix);
-    const asked = Math.min(count, KEYS_MAX + 1);
+    const { isLive } = this.run;
+    // A direct read goes by small steps, so that it gives up before it has copied many long keys.
+    const asked = Math.min(count, isLive === undefined ? KEYS_MAX + 1 : KEYS_PER_SIZE_CHECK);
     const { rows, next } = engine.scans.scanRows(slot, db, from, asked);
     // The scan may have skipped as many flushed rows as it was asked for.
     if (engine.slot(slot).hasFloors) this.run.spend(asked / 8);
@@ -149,12 +158,25 @@ export class RunDatabases implements IndexedDatabases {
       ...uncommitted.keys().filter((key) => isScanned(key, from, next)),
       ...this.#writtenKeys(db, prefix, from, next),
     ];
-    return { keys: this.#merged(rows.map(({ key }) => key), added, prefix), next, visited: rows.length };
+    const keys = this.#merged(rows.map(({ key }) => key), added, prefix);
+    const page = { keys, next, visited: rows.length };
+    if (isLive === undefined || !rows.every(isLive)) return page;
+    assert(added.length === 0, "a direct read sees only committed rows");
+    const shown = keys.length === rows.length ? rows : rows.filter(({ key }) => this.#shows(key, prefix));
+    return { ...page, types: shown.map(({ type }) => type) };
   }
 
   keys(db: number, prefix: string): string[] {
     const added = [...this.#uncommitted(db, prefix).keys(), ...this.#writtenKeys(db, prefix, 0, 0)];
     return this.#merged([...this.#storedKeys(db, prefix).take(KEYS_MAX + 1)], added, prefix);
+  }
+
+  sessionMarks(db: number, keys: readonly string[]): SessionMark[] {
+    this.run.spend(keys.length / 8);
+    return keys.flatMap((key) => {
+      const { row, changedLsn } = this.parts.owner.appender.head(Space.Attached, rowName(db, key));
+      return row === undefined ? [] : { key, version: changedLsn };
+    });
   }
 
   #storedKeys(db: number, prefix: string): Generator<string> {
@@ -173,7 +195,11 @@ export class RunDatabases implements IndexedDatabases {
     if (stored.length > KEYS_MAX) throw needsLocks();
     this.run.spend(1 + stored.length / 2);
     const all = added.length === 0 ? stored : distinct([...stored, ...added]);
-    return all.filter((key) => key.startsWith(prefix) && mayRead(this.run.caller, key));
+    return all.filter((key) => this.#shows(key, prefix));
+  }
+
+  #shows(key: string, prefix: string): boolean {
+    return key.startsWith(prefix) && mayRead(this.run.caller, key);
   }
 
   /** Returns the keys with the prefix that this run has written, between two scan cursors. */

@@ -3,7 +3,7 @@
 import { type Context, REPLY_BYTES_MAX, SCRIPT_BYTES_MAX } from "../../keyspace/context.ts";
 import { KvError, OUT_OF_MEMORY } from "../../platform/errors.ts";
 import { MEMORY_SHARES } from "../../platform/limits.ts";
-import { requestBytesMax, scaled } from "../../platform/memory/sizes.ts";
+import { commandBytesMax, requestBytesMax, scaled } from "../../platform/memory/sizes.ts";
 import type { MemoryGuard } from "../../platform/ports.ts";
 import type { KeyAccess } from "../access.ts";
 import type { RunnableUnit } from "../batch.ts";
@@ -56,6 +56,7 @@ export function limitsOf(parts: LimitParts): Context["limits"] & { readonly repl
     isShortOfSpace: engine.isShort || owner.followerShortage !== undefined ||
       owner.memoryShare >= MEMORY_SHARES.full,
     replyBytesMax: Math.min(REPLY_BYTES_MAX, requestBytesMax(memoryGuard) + FRAMING_BYTES),
+    commandBytesMax: commandBytesMax(memoryGuard),
     scriptBytesMax: scaled(SCRIPT_BYTES_MAX, memoryGuard),
   };
 }

@@ -6,7 +6,7 @@ import type { Config } from "../../platform/config.ts";
 import type { Ring } from "../../ring/ring.ts";
 import { stampKeysOf } from "./stamp_keys.ts";
 
-export type WriteLimits = Omit<Context["limits"], "replyBytesMax" | "scriptBytesMax">;
+export type WriteLimits = Omit<Context["limits"], "replyBytesMax" | "commandBytesMax" | "scriptBytesMax">;
 
 interface Parts {
   readonly config: Pick<Config, "msn" | "hash" | "keyBytesMax" | "valueBytesMax" | "pieceBytes">;

@@ -22,7 +22,7 @@ const ATTEMPTS = { short: 4, long: 2 };
  * The most bytes of one key that a pipelined read fetches when it is carried to another slot. With more, it is cheaper
  * to run at the key's own slot.
  */
-const CARRIED_BYTES_MAX = 64 << 10;
+export const CARRIED_BYTES_MAX = 64 << 10;
 /**
  * The most fetched bytes that the peeks of all the node's batches hold. Beyond that, keys are borrowed instead, since
  * batches share the rows of borrowed keys.

@@ -13,8 +13,8 @@ import type { PeekedKey, PreloadedRow } from "../../../proto/gen/kv/v1/txn.ts";
  * A preload's reply includes the values of large strings until it has this size, and ends at `REPLY_BYTES_MAX`. The
  * reader fetches the rest.
  */
-const LARGE_BYTES_MAX = 256 << 10;
-const REPLY_BYTES_MAX = 1 << 20;
+export const LARGE_BYTES_MAX = 256 << 10;
+export const REPLY_BYTES_MAX = 1 << 20;
 
 /** Reads the rows of these keys for the reply to a preload. It leaves out the keys that cannot be read now. */
 export function preloadedRows(parts: NodeParts, keys: readonly PeekedKey[]): PreloadedRow[] {

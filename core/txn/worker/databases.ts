@@ -1,6 +1,6 @@
 /** Whole databases as a large run sees them: the stored keys under a locked prefix, and those that it has created. */
 
-import type { Databases, ScannedKeys } from "../../keyspace/context.ts";
+import type { Databases, ScannedKeys, SessionMark } from "../../keyspace/context.ts";
 import { ALL_HIGH_DATABASES, keyOfName, type RowName, rowName } from "../../keyspace/rows.ts";
 import type { Caller } from "../../platform/ports.ts";
 import { mayRead, refusalOfAll } from "../execution/key_checks.ts";
@@ -170,6 +170,11 @@ export class LargeDatabases implements Databases {
       cursors = cursors.map(({ slot }, i) => ({ slot, from: steps[i]!.next })).filter(({ from }) => from > 0);
     }
     return pages.flatMap(({ keys }) => keys);
+  }
+
+  sessionMarks(db: number, keys: readonly string[]): SessionMark[] {
+    this.run.spend(keys.length / 8);
+    return this.stored.sessionMarks(keys.map((key) => rowName(db, key)));
   }
 
   #starts(): Cursor[] {

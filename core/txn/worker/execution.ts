@@ -1,12 +1,12 @@
 /** One run of a large unit, without a pause, and the encoding of its result. */
 
 import { UserRights } from "../../acl/rights.ts";
-import { Abort, type Context, Refusal } from "../../keyspace/context.ts";
+import { Abort, type Context, outOfMemory, Refusal } from "../../keyspace/context.ts";
 import type { Value } from "../../keyspace/drafts.ts";
 import { ScriptMissing } from "../../keyspace/redis/command.ts";
 import { type Effect, isCleanupSpace, isKeySpace } from "../../keyspace/rows.ts";
 import { finished } from "../../keyspace/steps.ts";
-import { messageOf, OUT_OF_MEMORY } from "../../platform/errors.ts";
+import { messageOf } from "../../platform/errors.ts";
 import { type Caller, MEMBER } from "../../platform/ports.ts";
 import type { Message, RunnableUnit } from "../batch.ts";
 import { checkChannel } from "../execution/key_checks.ts";
@@ -48,12 +48,6 @@ export class Interrupted extends Abort {
   }
 }
 
-/** Returns the error message for a run that has exceeded its memory limit. */
-export function outOfMemory({ memoryBytesMax }: Pick<Task, "memoryBytesMax">): string {
-  const limit = `${Math.floor(memoryBytesMax / 2 ** 20)} MiB`;
-  return `${OUT_OF_MEMORY}: the command needs more than the ${limit} that one may take; split it into smaller ones`;
-}
-
 export class Execution {
   readonly caller: Caller;
   readonly isReadOnly: boolean;
@@ -92,7 +86,7 @@ export class Execution {
 
   readonly hold = (bytes: number): void => {
     if ((this.#heldBytes += bytes) > this.task.memoryBytesMax) {
-      throw new Refusal("too-large", outOfMemory(this.task), "out-of-memory");
+      throw outOfMemory(this.task.memoryBytesMax);
     }
   };
 

@@ -1,14 +1,15 @@
 /** The workers of a node. Their threads start on demand, and end when they are idle, which frees their memory. */
 
 import { UserRights } from "../../acl/rights.ts";
+import { outOfMemory } from "../../keyspace/context.ts";
 import { isSteps } from "../../keyspace/steps.ts";
 import { assert, known } from "../../platform/assert.ts";
 import { lengthOf } from "../../platform/bytes.ts";
 import { type ErrorReason, KvError } from "../../platform/errors.ts";
+import { commandBytesMax } from "../../platform/memory/sizes.ts";
 import { Pacer, SLICE_MS } from "../../platform/pacer.ts";
 import type { Cancel, Thread, World } from "../../platform/ports.ts";
 import { errorToDetail } from "../../rpc/errors.ts";
-import { outOfMemory } from "./execution.ts";
 import { InlineThread } from "./hosts.ts";
 import type { Ending, LargeUnit, Output, RowSource, Worker, Workers } from "./port.ts";
 import type { FromRun, Parse, Requests, Task, ToRun } from "./protocol.ts";
@@ -19,12 +20,6 @@ const IDLE_MS = 10_000;
 /** The most fuel that a large unit may spend in a thread. `INLINE_FUEL_MAX` applies where it blocks the event loop. */
 const FUEL_MAX = 120_000_000;
 const INLINE_FUEL_MAX = 2_000_000;
-/**
- * The most memory that one unit may hold for its request, rows, messages and reply. `MEMORY_SHARE` of the memory budget
- * applies if that is less.
- */
-const MEMORY_BYTES_MAX = 2 ** 31;
-const MEMORY_SHARE = 1 / 3;
 /**
  * The limits within which a large unit may run on the event loop before it is moved to a thread. Its requests to the
  * node, as for rows, are limited because each makes the run start again.
@@ -125,10 +120,7 @@ class PooledWorker {
   }
 
   get #memoryBytesMax(): number {
-    return Math.min(
-      MEMORY_BYTES_MAX,
-      Math.floor(MEMORY_SHARE * (this.parts.memoryGuard?.budgetBytes ?? Infinity)),
-    );
+    return commandBytesMax(this.parts.memoryGuard);
   }
 
   /**
@@ -180,7 +172,7 @@ class PooledWorker {
       died: (error, isOutOfMemory) => {
         log("warn", "the thread of a large command has died, and will be replaced", { error });
         this.endThread();
-        if (isOutOfMemory) this.#refuse("too-large", outOfMemory({ memoryBytesMax }), "out-of-memory");
+        if (isOutOfMemory) this.#refuse("too-large", outOfMemory(memoryBytesMax).message, "out-of-memory");
         else if (error instanceof KvError) this.#refuse(error.code, error.message, error.reason);
         else this.#refuse("internal", `the thread of the command has died: ${error.message}`);
       },

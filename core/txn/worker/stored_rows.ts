@@ -1,6 +1,6 @@
 /** The committed rows that a large run has fetched. It reads ahead, so that round trips are far fewer than rows. */
 
-import type { ClockReading } from "../../keyspace/context.ts";
+import type { ClockReading, SessionMark } from "../../keyspace/context.ts";
 import {
   keyOfName,
   keyStartIn,
@@ -11,7 +11,7 @@ import {
   spaceOfName,
 } from "../../keyspace/rows.ts";
 import { ID_BYTES, pageName } from "../../keyspace/tree/names.ts";
-import { decodeUint, NUMBER_BYTES } from "../../keyspace/tree/page.ts";
+import { decodeUint, NUMBER_BYTES, WIDE_LEAF } from "../../keyspace/tree/page.ts";
 import { LruCache } from "../../platform/lru_cache.ts";
 import type { Caller } from "../../platform/ports.ts";
 import { fnv1a32Binary } from "../../ring/keys.ts";
@@ -43,7 +43,8 @@ const DECLARED_BYTES = 128 << 10;
  */
 const SWEPT_KEYS = 256;
 const PAGES_AHEAD_MAX = 256;
-const LONG_PAGE_BYTES_MIN = 4 << 10;
+/** A wide leaf is not long: a script that keeps reading the head of a queue would fetch it each time. */
+const LONG_PAGE_BYTES_MIN = WIDE_LEAF.bytes + 1;
 
 type Asked = Question & Omit<Query, "body">;
 
@@ -249,21 +250,39 @@ export class StoredRows {
 
   /** Tells the keys' owners that the run has used them, so that they are not the next ones to be evicted. */
   reportUses(keys: Iterable<UsedKey>): void {
-    const bySlot = new Map<number, UsedKey[]>();
-    let bytes = 0;
-    const send = () => {
+    for (const bySlot of this.#batches(keys, ({ name }) => name)) {
       this.#fetch(Array.from(bySlot, ([slot, used]) => ({ slot, keys: [], rows: [], used })));
-      bySlot.clear();
-      bytes = 0;
-    };
-    for (const key of keys) {
-      const slot = slotOfName(key.name, this.task.config);
-      if (!bySlot.has(slot)) bySlot.set(slot, []);
-      const count = bySlot.get(slot)!.push(key);
-      bytes += key.name.length;
-      if (count === DECLARED_PER_SLOT || bytes >= DECLARED_BYTES) send();
     }
-    if (bySlot.size > 0) send();
+  }
+
+  /** Returns the marks that sessions have left on any of these keys, which must be locked. */
+  sessionMarks(names: readonly RowName[]): SessionMark[] {
+    const markOf = (name: RowName) => rowName(Space.Attached, name);
+    return this.#batches(names, (name) => name)
+      .flatMap((bySlot) =>
+        this.#fetch(Array.from(bySlot, ([slot, some]) => ({ slot, keys: [], rows: some.map(markOf) })))
+      )
+      .flatMap(({ rows }) => rows.filter(({ type }) => type !== undefined))
+      .map(({ name, changedLsn }) => ({ key: keyOfName(keyOfName(name)), version: changedLsn }))
+      .toArray();
+  }
+
+  /** Splits items about keys into the batches of one round trip each, and those by slot. */
+  *#batches<T>(items: Iterable<T>, nameOf: (item: T) => RowName): Generator<Map<number, T[]>> {
+    let bySlot = new Map<number, T[]>();
+    let bytes = 0;
+    for (const item of items) {
+      const name = nameOf(item);
+      const slot = slotOfName(name, this.task.config);
+      if (!bySlot.has(slot)) bySlot.set(slot, []);
+      const count = bySlot.get(slot)!.push(item);
+      bytes += name.length;
+      if (count < DECLARED_PER_SLOT && bytes < DECLARED_BYTES) continue;
+      yield bySlot;
+      bySlot = new Map();
+      bytes = 0;
+    }
+    if (bySlot.size > 0) yield bySlot;
   }
 
   #known(slot: number, name: RowName): CachedKey | undefined {

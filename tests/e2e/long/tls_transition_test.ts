@@ -19,7 +19,7 @@ import { javaCommand } from "../../../core/host/zookeeper/java.ts";
 import { JavaProcess } from "../../../core/host/peers/java_process.ts";
 import { ZooKeeperConnection } from "../../../core/coordination/zookeeper_connection.ts";
 import { Certificates } from "../../../core/tls/certificates.ts";
-import { tokenOfPassword } from "../../../core/platform/password.ts";
+import { tokenOfPassword } from "../../../core/platform/password_hash.ts";
 import { systemClock } from "../../../core/platform/system.ts";
 
 /** Returns the schemes that the ACLs of all znodes below /kv name. */

@@ -1,102 +1,10 @@
 /** Types the commands of the README and the tutorials into one bash, and compares what they print with the pages. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { builtPackage, NPM_INSTALL, output } from "../harness/package.ts";
-import { kvProgram, settles, TempDirectory } from "../harness/process.ts";
+import { builtPackage, NPM_INSTALL, output, PROJECT } from "../harness/package.ts";
+import { settles, TempDirectory } from "../harness/process.ts";
+import { blocksOf, follow, read, stepsOf, Terminal } from "../harness/tutorial.ts";
 import { needs } from "../../runner/tools.ts";
-
-const PROJECT = `${import.meta.dirname}/../../..`;
-const END = "<<end of the output>>";
-
-/** The reader repeats these until the cluster has settled. */
-const IS_REPEATED = /^kv (status|explain)\b/;
-
-interface Step {
-  readonly command: string;
-  readonly output: string;
-}
-
-const read = (page: string): string => Deno.readTextFileSync(`${PROJECT}/${page}`);
-
-function blocksOf(text: string, language: string): string[] {
-  return [...text.matchAll(/^```(\w+)\n(.*?)^```/gms)].flatMap((match) =>
-    match[1] === language ? match[2]! : []
-  );
-}
-
-function stepsOf(text: string): Step[] {
-  return blocksOf(text, "console").flatMap((block) => block.split(/^\$ /m).slice(1)).map((step) => {
-    const [command, ...lines] = step.split("\n");
-    return { command: command!, output: lines.join("\n") };
-  });
-}
-
-/** Leaves out what differs from run to run: ZooKeeper's leader, and the last columns of the status. */
-function comparable(printed: string): string {
-  return printed
-    .replace(/server \d leads/, "a server leads")
-    .replaceAll(/\S+ +\d+ (s|min) +\d+\.\d+\.\d+$/gm, "")
-    .replaceAll(/ +/g, " ")
-    .replaceAll(/ $/gm, "")
-    .trim();
-}
-
-/** A shell with a network of its own, because the tutorials use the default ports. Its processes end with it. */
-class Terminal implements AsyncDisposable {
-  readonly #child: Deno.ChildProcess;
-  readonly #input: WritableStreamDefaultWriter<Uint8Array>;
-  readonly #output: ReadableStreamDefaultReader<string>;
-
-  constructor(private readonly directory: string) {
-    this.#child = new Deno.Command("unshare", {
-      args: ["--net", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "--norc"],
-      cwd: directory,
-      env: { PATH: `${directory}/bin:${Deno.env.get("PATH")}`, TMPDIR: directory },
-      stdin: "piped",
-      stdout: "piped",
-      stderr: "null",
-    }).spawn();
-    this.#input = this.#child.stdin.getWriter();
-    this.#output = this.#child.stdout.pipeThrough(new TextDecoderStream()).getReader();
-  }
-
-  async run(command: string): Promise<string> {
-    await this.#input.write(
-      new TextEncoder().encode(`{ ${command}\n} </dev/null 2>${this.directory}/.errors\necho '${END}'\n`),
-    );
-    let text = "";
-    while (!text.includes(END)) {
-      const { value } = await this.#output.read();
-      if (value === undefined) throw new Error(`the shell has ended at: ${command}`);
-      text += value;
-    }
-    return text.slice(0, text.indexOf(END));
-  }
-
-  /** What the last command has written to standard error. */
-  errors(): string {
-    return Deno.readTextFileSync(`${this.directory}/.errors`);
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.#input.close();
-    await this.#output.cancel();
-    await this.#child.status;
-  }
-}
-
-/** Types the steps of a tutorial, and compares their output. */
-async function follow(terminal: Terminal, text: string): Promise<void> {
-  for (const { command, output: expected } of stepsOf(text)) {
-    const check = async () =>
-      assertEquals(
-        comparable(await terminal.run(command)),
-        comparable(expected),
-        `${command}\n${terminal.errors()}`,
-      );
-    await (IS_REPEATED.test(command) ? settles(command, check) : check());
-  }
-}
 
 /** Runs a server in the background during `use`, where the reader has a second terminal. */
 async function beside(terminal: Terminal, command: string, use: () => Promise<void>): Promise<void> {
@@ -198,16 +106,13 @@ async function followAgentTutorial(terminal: Terminal): Promise<void> {
 }
 
 Deno.test(
-  "the README and all tutorials run in one checkout",
+  "the README and the tutorials run in one checkout",
   needs("zookeeper", "network", "redis", "node"),
   async (t) => {
     await using directory = await TempDirectory.make();
     const { path } = directory;
-    Deno.mkdirSync(`${path}/bin`);
-    Deno.symlinkSync(kvProgram, `${path}/bin/kv`);
     Deno.symlinkSync(`${PROJECT}/scripts`, `${path}/scripts`);
-    await using terminal = new Terminal(path);
-    await terminal.run("ip link set lo up");
+    await using terminal = await Terminal.open(path);
     // At a terminal, redis-cli shows the types of replies.
     await terminal.run('redis-cli() { command redis-cli --no-raw "$@"; }');
     await t.step("the README", () => followReadme(terminal));

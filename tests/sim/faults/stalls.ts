@@ -46,7 +46,9 @@ async function stallAndLose(script: Script, random: SeededRandom): Promise<void>
     cluster.slots.filter((slot) => cluster.rings.ring!.slots[slot]!.isr.every(({ id }) => id === lostId));
   for (let round = 0; round < OPERATOR_ROUNDS_MAX && orphaned().length > 0; round++) {
     await script.pass(OPERATOR_EVERY_MS);
-    for (const slot of orphaned()) forceOwner(cluster, slot, mostComplete(stalled, slot).self, true);
+    for (const slot of orphaned()) {
+      forceOwner(cluster, slot, mostComplete(stalled, slot).self, { ownerIsDead: true });
+    }
   }
 }
 

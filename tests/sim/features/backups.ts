@@ -13,6 +13,7 @@ import { SimDisk } from "../world/disk.ts";
 import type { Bank } from "./bank.ts";
 import type { Cache } from "./cache.ts";
 import type { Feature, Scene } from "./feature.ts";
+import type { Sessions } from "./sessions.ts";
 
 /** So little stays in memory that most rows pass through the temporary files. */
 export const MEMORY_BYTES = 16 << 10;
@@ -24,7 +25,12 @@ export function temporaryFile({ world: { clock, random } }: WorkloadClient): Dis
 export class Backups implements Feature {
   readonly thinkMs = 6000;
 
-  constructor(private readonly scene: Scene, private readonly bank: Bank, private readonly cache: Cache) {}
+  constructor(
+    private readonly scene: Scene,
+    private readonly bank: Bank,
+    private readonly cache: Cache,
+    private readonly sessions: Sessions,
+  ) {}
 
   async act(by: WorkloadClient): Promise<void> {
     const { scene, bank, cache } = this;
@@ -40,6 +46,7 @@ export class Backups implements Feature {
       for (const row of rows.keys()) {
         const key = readBinary(row.key);
         cache.checkExpiry("a backup", key, row.expiresMs);
+        this.sessions.checkCopy("a backup", key);
         if (row.type === undefined) strings.set(key, readBinary(row.value));
         if (!finished(checkWhole(row, rows, damaged)) || row.type !== "list") continue;
         for await (const { part } of readStored(storedOf(row, rows), by.world.clock.wallMs())) {

@@ -11,6 +11,7 @@ import { type Feature, RETRY_MS, succeeds } from "./feature.ts";
 import { Messages } from "./messages.ts";
 import type { FeaturePlan } from "../plan.ts";
 import { Search } from "./search.ts";
+import { Sessions } from "./sessions.ts";
 import { Users } from "./users.ts";
 
 /** Shared by all clients of a run. */
@@ -24,12 +25,14 @@ export class FeatureLoad {
     const scene = { ...around, ...shape, calls, violated };
     const bank = new Bank(scene);
     const cache = new Cache(scene);
-    const backups = new Backups(scene, bank, cache);
+    const sessions = new Sessions(scene);
+    const backups = new Backups(scene, bank, cache, sessions);
     this.#features = [
       bank,
       new Messages(scene),
       new Users(scene),
       new Search(scene),
+      sessions,
       backups,
       new Export(scene, bank, cache),
       cache,

@@ -40,8 +40,8 @@ export const ABANDONED_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core", { test: staged }, [
     [
       "abandoned: a paused write outlives its connection",
-      "frontend/connection.ts",
-      'if (isPaused && this.isEnded) this.#state = "quitting";',
+      "frontend/dispatcher.ts",
+      "if (isPaused && this.link.isEnded) this.link.startNoMore();",
       "",
       "each resend of a client runs when the pause ends",
     ],
@@ -174,11 +174,32 @@ export const ABANDONED_MUTANTS: readonly Mutant[] = [
       LANDS,
     ],
     [
-      "no place: a write runs after a later one",
-      "frontend/connection.ts",
-      "this.#laterWrites.started(unit, this.#closesAtInput);",
+      "placeholder: a wide one pins nothing",
+      "txn/placeholder.ts",
+      "if (terms.isWide) parts.pins.addWide(this);",
       "",
       LANDS,
+    ],
+    [
+      "placeholder: a wide one holds up all writes for as long as it waits",
+      "txn/placeholder.ts",
+      'if (nowMs >= this.#givesWayMs) this.end("lost");',
+      "",
+      "one closed connection stops the writes of the cluster",
+    ],
+    [
+      "placeholder: a script overwrites a newer key that it does not declare",
+      "txn/execution/undeclared_writes.ts",
+      "if (!writes.every(isSafe)) {",
+      "if (false) {",
+      LANDS,
+    ],
+    [
+      "placeholder: a slow owner counts as gone",
+      "router/placeholders.ts",
+      "? SILENT_RENEWALS_MAX : Infinity",
+      "? SILENT_RENEWALS_MAX : UNSENT_RENEWALS_MAX",
+      "a busy machine drops writes that have their place",
     ],
     [
       "placeholder: it pins nothing",

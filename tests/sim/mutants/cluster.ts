@@ -40,6 +40,8 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
     find: "if (!places.isOf(row, slot.slot)) continue;",
     replace: "if (!places.isOf(row, slot.slot) || places.version(row) % 5 === 0) continue;",
     why: "the replica lacks a key",
+    test: "tests/unit/storage/snapshot_test.ts",
+    filter: "every entry",
   },
   {
     name: "a snapshot keeps the old deduplication results",
@@ -179,8 +181,8 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
   {
     name: "conditions are evaluated on the committed state",
     file: "core/replication/appender.ts",
-    find: "const before = this.#lastOf(request.key);",
-    replace: "const before = (this.#view.of(request.key, undefined), undefined);",
+    find: "const before = this.#lastOf(db, key);",
+    replace: "const before = (this.#view.of(db, key, undefined, undefined), undefined);",
     why: "two concurrent conditional writes both succeed",
   },
   {
@@ -214,9 +216,9 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
   {
     name: "every attempt has a new sequence number",
     file: "core/client/operation.ts",
-    find: "const { kind, key, value, condition, sequence, ttlMs } = this;",
+    find: "const { kind, key, value, condition, sequence, ttlMs, session } = this;",
     replace:
-      "if (retry) this.sequence = this.ids!.take();\n    const { kind, key, value, condition, sequence, ttlMs } = this;",
+      "if (retry) this.sequence = this.ids!.take();\n    const { kind, key, value, condition, sequence, ttlMs, session } = this;",
     why: "a retried write takes effect twice",
   },
   {
@@ -564,9 +566,9 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
   {
     name: "a forced owner ignores pending writes in conditions",
     file: "core/replication/appender.ts",
-    find: "const before = this.#lastOf(request.key);",
+    find: "const before = this.#lastOf(db, key);",
     replace:
-      "const before = (this.owner as { lineage?: number }).lineage\n      ? (this.#view.of(request.key, undefined), undefined)\n      : this.#lastOf(request.key);",
+      "const before = (this.owner as { lineage?: number }).lineage\n      ? (this.#view.of(db, key, undefined, undefined), undefined)\n      : this.#lastOf(db, key);",
     why: "two conditional writes succeed, although the first invalidates the second",
     profile: "operators",
   },
@@ -596,11 +598,29 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
     why: "a key that was just renewed is deleted",
   },
   {
+    name: "a client uses a database that a server of 0.9 would ignore",
+    file: "core/client/level.ts",
+    find: "return hasNativeDatabases(ring) ?",
+    replace: "return true ?",
+    why: "its writes land in database 0",
+    test: "tests/unit/client/databases_test.ts",
+    filter: "a server would ignore",
+  },
+  {
+    name: "the sum of an add outside database 0 is read from the record's effects as text",
+    file: "core/storage/entries/sessions.ts",
+    find: "readBinary(valuePutBy(record))",
+    replace: "readBinary(record.value)",
+    why: "a retry returns no number",
+    test: "tests/unit/client/databases_test.ts",
+    filter: "sent again",
+  },
+  {
     name: "an expiry evicts the client that writes",
     file: "core/replication/appender.ts",
-    find: "    if (view.type !== RowType.String) this.#expireRow(0, key);",
+    find: "    if (db !== 0 || view.type !== RowType.String) this.#expireRow(db, key);",
     replace:
-      '    this.#retries.forgetIdle("", this.owner.epoch);\n    if (view.type !== RowType.String) this.#expireRow(0, key);',
+      '    this.#retries.forgetIdle("", this.owner.epoch);\n    if (db !== 0 || view.type !== RowType.String) this.#expireRow(db, key);',
     why: "the client returns without its other results",
     test: "tests/unit/replication/slot_owner_test.ts",
     filter: "finds its key expired",

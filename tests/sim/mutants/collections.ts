@@ -13,15 +13,8 @@ const BY_SEEDS = mutantsOf("core", { profile: "collections" }, [
   [
     "a put over a collection leaves no garbage row",
     "replication/appender.ts",
-    "const effects = this.#replacing({ space: 0, key: request.key, row, expired: false });",
-    "const effects = [{ space: 0, key: request.key, row, expired: false }];",
-    "its pages leak",
-  ],
-  [
-    "the expiry of a collection leaves no garbage row",
-    "replication/appender.ts",
-    "this.#replacing({ space, key, row: undefined, expired: true }), true",
-    "[{ space, key, row: undefined, expired: true }], true",
+    "return this.#replacing({ space, key, row, expired: false });",
+    "return [{ space, key, row, expired: false }];",
     "its pages leak",
   ],
   [
@@ -49,6 +42,22 @@ const BY_SEEDS = mutantsOf("core", { profile: "collections" }, [
 
 export const COLLECTION_MUTANTS: readonly Mutant[] = [
   ...BY_SEEDS,
+  ...mutantsOf("core", { test: "tests/unit/node/expiry_test.ts", filter: "an expired collection" }, [
+    [
+      "the expiry of a collection leaves no garbage row",
+      "replication/appender.ts",
+      "? replacing(effect, row) : []",
+      "? [effect] : []",
+      "its pages leak",
+    ],
+    [
+      "a native read of an expired collection leaves no garbage row",
+      "replication/appender.ts",
+      "this.#replacing({ space, key, row: undefined, expired: true }), true",
+      "[{ space, key, row: undefined, expired: true }], true",
+      "its pages leak",
+    ],
+  ]),
   ...mutantsOf("core/keyspace/tree", { test: "tests/unit/txn/drafts_test.ts" }, [
     [
       "a draft changes its entries in place",
@@ -79,6 +88,52 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
       "to > 0 && to < page.length",
       "to >= 0",
       "a member is out of order, and cannot be found",
+    ],
+  ]),
+  ...mutantsOf("core/keyspace/tree", { test: "tests/unit/keyspace/wide_leaves_test.ts" }, [
+    [
+      "inner pages are wide",
+      "capacity.ts",
+      "if (height > 0) return asNarrow;",
+      "",
+      "each write logs far more bytes",
+    ],
+    [
+      "a leaf that was thin before stays so",
+      "merge.ts",
+      "siblings <= THIN_SHARE ?",
+      "siblings < 0 ?",
+      "a collection that 0.9 has thinned keeps its pages",
+    ],
+    [
+      "a write to a small tree looks for thin neighbors",
+      "merge.ts",
+      "treeCount < SPARSE_TREE_COUNT_MIN ||",
+      "",
+      "a write of a short field reads the long ones",
+    ],
+  ]),
+  ...mutantsOf("core/keyspace", { test: "tests/unit/keyspace/range_removal_test.ts" }, [
+    [
+      "a pass over the index ignores a name's length",
+      "tree/scores.ts",
+      "return valueAt - nameAt - name.length;",
+      "return 0;",
+      "members with the score of a bound are lost from the index",
+    ],
+    [
+      "a pass over the index loads long members",
+      "tree/bulk.ts",
+      "if (this.pages.isLong(page)) return splices;",
+      "page = page.whole();",
+      "a trim reads members that stay",
+    ],
+    [
+      "what a pass leaves stays in the index",
+      "redis/zsets/sorted_set.ts",
+      "if (index.count > staying) yield*",
+      "else yield*",
+      "a range with a long member cannot be removed",
     ],
   ]),
   ...mutantsOf("core/lua", { test: "tests/unit/lua/guards_test.ts" }, [

@@ -135,7 +135,7 @@ const OF_DIAGNOSIS = mutantsOf("core", { test: "tests/e2e/strays_test.ts", filte
   ],
   [
     "connections: the Redis port is silent to gRPC",
-    "frontend/connection.ts",
+    "frontend/dispatcher.ts",
     "args[0] === HTTP2_METHOD",
     "false",
     MISLEADS,

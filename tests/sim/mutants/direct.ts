@@ -12,6 +12,13 @@ const UNDER_LEASES = mutantsOf("core", {
   test: "tests/unit/router/direct_test.ts",
 }, [
   [
+    "direct: a scan ignores the TTLs in the index",
+    ROWS,
+    "if (expiresAtMs === 0) return true;",
+    "return true;",
+    "SCAN lists a key that has expired",
+  ],
+  [
     "direct: a read overtakes a write that has not committed",
     ROWS,
     "owner.appender.pending.lastOfRow(space, key) !== undefined",

@@ -136,7 +136,7 @@ const DISK_USAGE = mutantsOf("core", { test: "tests/unit/node/disk_usage_test.ts
   [
     "writers never wait for compaction",
     "storage/engine.ts",
-    "throttle.mustWait()",
+    "this.#upkeep.throttle.mustWait()",
     "false",
     "the files outgrow their bound",
   ],

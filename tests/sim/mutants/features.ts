@@ -6,8 +6,8 @@ const BY_SEEDS = mutantsOf("core", { profile: "features" }, [
   [
     "features: a lock gets no mark",
     "replication/appender.ts",
-    'effect === "store" && isLock',
-    "false",
+    'if (effect !== "delete" && !request.isLock) return undefined;',
+    'if (effect !== "delete") return undefined;',
     "it is evicted",
   ],
   [

@@ -12,7 +12,7 @@ const inWatches = (filter: string, rows: readonly Row[]) =>
 export const FLUSH_MUTANTS: readonly Mutant[] = [
   ...inStorage([[
     "flush: lookups ignore the floor",
-    "engine.ts",
+    "committed_rows.ts",
     "return state.isFlushed(row) ? -1 : row;",
     "return row;",
     "flushed keys are read",
@@ -111,7 +111,7 @@ export const FLUSH_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core/txn", { test: "tests/unit/txn/delegation_test.ts", filter: "without foreign effects" }, [
     [
       "a local record forgets delivered outbox rows",
-      "pending_batch.ts",
+      "pending/commit.ts",
       "outbox.length === 0 ? own",
       "foreign.size === 0 ? own",
       "outbox rows stay until the next owner",
@@ -119,9 +119,9 @@ export const FLUSH_MUTANTS: readonly Mutant[] = [
   ]),
   ...inWatches("deletes of other keys", [[
     "watch: an absent key shares its bucket",
-    "storage/engine.ts",
-    "this.#intact(slot).deletes.watch(",
-    "if (slot < 0) this.#intact(slot).deletes.watch(",
+    "storage/committed_rows.ts",
+    "this.intact(slot).deletes.watch(",
+    "if (slot < 0) this.intact(slot).deletes.watch(",
     "EXEC returns null for another key's delete",
   ], [
     "watch: EXEC believes a replica",

@@ -89,7 +89,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core", { test: "tests/unit/node/heartbeats_test.ts" }, [
     [
       "heartbeats: a node with peers fsyncs on the event loop",
-      "node/data_node.ts",
+      "node/storage.ts",
       "...!mayBlock && { syncNowBytesMax: 0 },",
       "",
       "one slow fsync causes a failover",

@@ -20,12 +20,14 @@ import { CATCH_UP_MUTANTS } from "./catch_up.ts";
 import { STAGED_MUTANTS } from "./staged.ts";
 import { FIRST_LOAD_MUTANTS } from "./first_load.ts";
 import { FLUSH_MUTANTS } from "./flushes.ts";
+import { SESSION_MUTANTS } from "./sessions.ts";
 import { CLIENT_MUTANTS } from "./clients.ts";
 import { CLOCK_MUTANTS } from "./clocks.ts";
 import { CLUSTER_MUTANTS } from "./cluster.ts";
 import { COMPATIBILITY_MUTANTS } from "./compatibility.ts";
 import { COLLECTION_MUTANTS } from "./collections.ts";
 import { COMMAND_LINE_MUTANTS } from "./command_line.ts";
+import { COORDINATION_MUTANTS } from "./coordination.ts";
 import { COSTLY_TEXT_MUTANTS } from "./costly_texts.ts";
 import { DIFFERENCE_MUTANTS } from "./differences.ts";
 import { DATABASE_MUTANTS } from "./databases.ts";
@@ -94,6 +96,7 @@ import { TROUBLE_MUTANTS } from "./troubles.ts";
 export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
   ...VERDICT_MUTANTS,
+  ...COORDINATION_MUTANTS,
   ...PEEK_MUTANTS,
   ...ROUTER_MUTANTS,
   ...ABANDONED_MUTANTS,
@@ -123,6 +126,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SEARCH_LOAD_MUTANTS,
   ...DATABASE_MUTANTS,
   ...FLUSH_MUTANTS,
+  ...SESSION_MUTANTS,
   ...DIFFERENCE_MUTANTS,
   ...CATCH_UP_MUTANTS,
   ...HISTORY_MUTANTS,

@@ -13,8 +13,8 @@ export const LOSS_MUTANTS: readonly Mutant[] = [
     ],
     [
       "losses: every half-close counts",
-      "frontend/connection.ts",
-      "this.#endedMs - commands.sinceMs >= GIVEN_UP_MS",
+      "frontend/flow/leftovers.ts",
+      "this.endedMs - commands.sinceMs >= GIVEN_UP_MS",
       "true",
       "a script that pipes its commands raises warnings",
     ],

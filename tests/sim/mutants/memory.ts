@@ -83,8 +83,8 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
     [
       "a long string is read before its size is named",
       "keyspace/redis/strings/value.ts",
-      ", 2 * length",
-      "",
+      ": 7), 2 * length",
+      ": 7)",
       "one GET takes 800 MiB",
     ],
   ]),

@@ -31,6 +31,18 @@ export const ONE_DISK_MUTANTS: readonly Mutant[] = [
     "answered.filter(({ hasLog }) => hasLog).length",
     "answered.length",
     "an old disk serves beside a replacement",
+  ], [
+    "old disk: an empty node stands in for one that has vanished",
+    "election.ts",
+    "Math.min(empty, vanishedCountOf(ring))",
+    "0",
+    "an old disk serves beside two replacements",
+  ], [
+    "old disk: a follower that has not caught up counts as missing",
+    "election.ts",
+    "Math.min(empty, vanishedCountOf(ring))",
+    "empty",
+    "a cluster whose disks are all intact waits for an operator",
   ]]),
   ...mutantsOf("core/master", { test: "tests/unit/master/peak_test.ts" }, [[
     "count of nodes: a dead member counts",
@@ -41,7 +53,7 @@ export const ONE_DISK_MUTANTS: readonly Mutant[] = [
   ]]),
   ...mutantsOf("core/node", { test: "tests/unit/node/first_writes_test.ts" }, [[
     "ready: a new node does not wait for the first writes",
-    "data_node.ts",
+    "readiness.ts",
     "if (this.#awaitsFirstWrites(ring, waitedMs)) return;",
     "",
     "the first writes after the line wait, or fail",

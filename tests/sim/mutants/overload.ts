@@ -89,8 +89,8 @@ export const OVERLOAD_MUTANTS: readonly Mutant[] = [
     ],
     [
       "overload: gathered pipelines widen the window",
-      "frontend/connection.ts",
-      "this.server.window.borrowed(keys);",
+      "frontend/lane_events.ts",
+      "this.session.server.window.borrowed(keys);",
       "",
       "they contend for keys, and half the throughput is lost",
     ],

@@ -46,8 +46,8 @@ export const PARAMETER_MUTANTS: readonly Mutant[] = [
     ],
     [
       "parameters: an open connection keeps its limits on requests",
-      "frontend/connection.ts",
-      "this.#parser.limits = this.server.limits;",
+      "frontend/requests.ts",
+      "this.#parser.limits = this.session.server.limits;",
       "",
       IGNORED,
     ],

@@ -21,7 +21,7 @@ const ROWS: Record<string, Row[]> = {
     "it relies on clocks",
   ], [
     "a local peek is not confirmed",
-    "pending_batch.ts",
+    "pending/commit.ts",
     "unproven.length === peeked.length ?",
     "true ?",
     "it relies on clocks",
@@ -93,7 +93,7 @@ const ROWS: Record<string, Row[]> = {
   ]],
   "waiting for a commit": [[
     "a local peek stays valid while its run waits",
-    "pending_batch.ts",
+    "pending/commit.ts",
     "isDelayed ? peeked :",
     "false ? peeked :",
     "two writes are seen in both orders",
@@ -113,9 +113,9 @@ const ROWS: Record<string, Row[]> = {
     "a read is torn",
   ], [
     "a held key goes with preloaded peeks",
-    "pending_batch.ts",
-    "claims.length === 0 && this.#peeker",
-    "this.#peeker",
+    "pending/commit.ts",
+    "claims.length === 0 && this.peeker",
+    "this.peeker",
     "a read is torn",
   ]],
   "a refusal": [[

@@ -88,8 +88,8 @@ const ORDER_MUTANTS = mutantsOf("core", { test: "tests/unit/router/order_test.ts
   ],
   [
     "a pipeline's unparsed rest goes on behind a timeout",
-    "frontend/connection.ts",
-    "this.#failedBytes = this.#receivedBytes;",
+    "frontend/requests.ts",
+    "this.#failedBytes = this.receivedBytes;",
     "",
     "a long pipeline has a hole",
   ],

@@ -50,8 +50,8 @@ export const ROW_MUTANTS: readonly Mutant[] = [
     ],
     [
       "bundles: another command overtakes an open one",
-      "frontend/connection.ts",
-      "return undefined;\n    this.#bundler.submit();",
+      "frontend/dispatcher.ts",
+      "return undefined;\n    this.bundler.submit();",
       "return undefined;",
       "a pipeline runs out of order",
     ],

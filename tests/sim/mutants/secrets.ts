@@ -3,6 +3,16 @@
 import { type Mutant, mutantsOf } from "./mutant.ts";
 
 export const SECRET_MUTANTS: readonly Mutant[] = [
+  ...mutantsOf("core/cluster", {
+    test: "tests/unit/membership/shared_secret_test.ts",
+    filter: "masters close",
+  }, [[
+    "shared secret: masters leave the tree open",
+    "shared_secret.ts",
+    "isNode || this.#founding !== undefined;",
+    "isNode;",
+    "anybody may write the ring until the first node runs",
+  ]]),
   ...mutantsOf("core", { test: "tests/unit/acl/passwords_test.ts" }, [[
     "a restart revives a password",
     "acl/passwords.ts",

@@ -26,7 +26,7 @@ export const SHARD_PORT_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core", { test, filter: "notifies" }, [
     [
       "shard ports: a port repeats another slot's notifications",
-      "frontend/connection.ts",
+      "frontend/lane_events.ts",
       "return this.session.isShown(key);",
       "return true;",
       "a client that subscribes at every master handles each event several times",
@@ -35,10 +35,10 @@ export const SHARD_PORT_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core/frontend", { test, filter: "has no effect" }, [
     [
       "shard ports: a command runs, and gets MOVED too",
-      "connection.ts",
-      "this.#runner.refuse(row, args, verdict);",
-      "this.#runner.refuse(row, args, verdict);\n" +
-      'if (verdict.startsWith("MOVED")) this.run(session.unitOf([args]), () => {});',
+      "dispatcher.ts",
+      "this.runner.refuse(row, args, verdict);",
+      "this.runner.refuse(row, args, verdict);\n" +
+      'if (verdict.startsWith("MOVED")) session.link.run(session.unitOf([args]), () => {});',
       "the client repeats a write that has taken effect",
     ],
     [

@@ -61,9 +61,9 @@ export const SHARED_CONNECTION_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core/frontend", { test: SHARED, filter: "during a failover" }, [
     [
       "sharing: a gap drops the requests that follow",
-      "connection.ts",
-      'this.retire("it may have missed messages");',
-      "this.quit();",
+      "lane_events.ts",
+      'this.link.retire("it may have missed messages");',
+      "this.link.quit();",
       "writes through kv redis get no reply",
     ],
   ]),

@@ -6,7 +6,7 @@ const TEST = "tests/e2e/shortages_test.ts";
 const LISTENING = "rpc/listening.ts";
 
 export const SHORTAGE_MUTANTS: readonly Mutant[] = [
-  ...mutantsOf("core", { test: TEST, filter: "more clients" }, [
+  ...mutantsOf("core", { test: "tests/unit/platform/descriptors_test.ts" }, [
     [
       "shortages: a port admits connections without bound",
       "platform/descriptors.ts",

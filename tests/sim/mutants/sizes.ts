@@ -26,6 +26,47 @@ export const SIZE_MUTANTS: readonly Mutant[] = [
       "its work is done twice",
     ],
   ]),
+  ...mutantsOf("core/keyspace", { test: "tests/unit/keyspace/pauses_test.ts" }, [
+    [
+      "a command on many keys or members takes one step",
+      "pace.ts",
+      "if (fuel <= AT_ONCE_FUEL_MAX) return",
+      "if (fuel >= 0) return",
+      "it begins again in a worker",
+    ],
+  ]),
+  ...mutantsOf("core", { test: "tests/unit/memory/refused_at_once_test.ts" }, [
+    [
+      "a command that cannot fit is tried in a worker",
+      "txn/execution/run.ts",
+      'outcome.reason !== "out-of-memory" &&',
+      "",
+      "-OOM comes only after the work",
+    ],
+    [
+      "a command is refused on a guess of its input",
+      "keyspace/redis/collection.ts",
+      "if (bytes > bytesMax) throw",
+      "throw",
+      "a COPY that fits gets -OOM",
+    ],
+  ]),
+  ...mutantsOf("core/storage/entries", { test: "tests/unit/storage/key_index_test.ts" }, [
+    [
+      "a thinned chunk of the index is not packed",
+      "row_numbers.ts",
+      "chunk.isThin && number !== this.#filling",
+      "false",
+      "scattered survivors keep the memory of the peak",
+    ],
+    [
+      "keys stay in thin slabs",
+      "key_index.ts",
+      "if (this.#keys.isFragmented)",
+      "if (false)",
+      "scattered survivors keep the memory of the peak",
+    ],
+  ]),
   ...mutantsOf("core/router", { test: "tests/unit/router/fruitless_test.ts" }, [
     [
       "the attempts of a long unit have no bound",

@@ -121,7 +121,7 @@ const PROTOCOL_MUTANTS = mutantsOf("core/txn", {
     "a unit becomes large in a shared batch",
     "pending_batch.ts",
     "const run = (begun ?? this.newRun()).execute();",
-    "const run = (begun ?? this.newRun()).execute(); if (run.isLarge) return this.#enlarge(nowMs);",
+    "const run = (begun ?? this.newRun()).execute(); if (run.isLarge) return this.#longUnit().enlarge(nowMs);",
     "one write ID would have two results",
   ],
   [

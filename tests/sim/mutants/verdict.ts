@@ -41,7 +41,7 @@ export const VERDICT_MUTANTS: readonly Mutant[] = [
   ]),
   ...foundByProbe("during an outage of ZooKeeper", [
     "verdict: a node that serves none of its slots is ready",
-    "node/data_node.ts",
+    "node/readiness.ts",
     "isInTouch && !this.#slots.isBlocked",
     "isInTouch",
     "kv health says ready during an outage",

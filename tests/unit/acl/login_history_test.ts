@@ -65,6 +65,13 @@ Deno.test("login history: a user that is removed stays removed", () => {
   assertEquals(takenOf(removed, "shop", "mail"), ["mail"]);
 });
 
+Deno.test("login history: a user without a record stays removed when a start removes it", () => {
+  const { users } = after(NEW, editing([{ name: "shop" }]));
+  const file = { lines: [], historyVersion: historyOf(NEW).version };
+  const removed = after({ ...NEW, users: users! }, { ...editing([{ name: "shop", remove: true }]), file });
+  assertEquals(takenOf(removed, "shop", "mail"), ["mail"]);
+});
+
 Deno.test("login history: where it is incomplete, an empty machine sets no user", () => {
   assertEquals(takenOf(NEW, "shop"), ["shop"]);
   assertEquals(takenOf(upgraded(NEW), "shop"), []);

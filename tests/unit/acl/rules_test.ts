@@ -13,7 +13,7 @@ import { RingKeeper } from "../../../core/cluster/rings.ts";
 import { runUnit } from "../../../core/keyspace/redis/session.ts";
 import { bytesFromBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
-import { hashOfPassword, tokenOfPassword } from "../../../core/platform/password.ts";
+import { hashOfPassword, tokenOfPassword } from "../../../core/platform/password_hash.ts";
 import type { Claims } from "../../../core/platform/ports.ts";
 import type { Ring } from "../../../core/ring/ring.ts";
 import { KeyAccess, type User } from "../../../proto/gen/kv/v1/ring.ts";

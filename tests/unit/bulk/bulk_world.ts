@@ -58,6 +58,8 @@ export class MemoryCluster extends FakeClient {
     sizes: () => Promise.reject(new Error("only a front end asks for sizes")),
     browse: (db, prefix) =>
       Promise.resolve({ entries: this.#typed(db, prefix), next: undefined, failure: undefined }),
+    list: (_db, prefix, options) => this.list(prefix, options),
+    count: (_db, prefix) => this.count(prefix),
     describe: (db, key) =>
       Promise.resolve(this.#typed(db, key).find((each) => nameOf(each.key) === nameOf(key))),
     watch: (_db, what, options) => this.watch(what, options),

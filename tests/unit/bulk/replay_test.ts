@@ -3,6 +3,7 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { PsyncBacklog } from "../../../core/remote/replicaof/backlog.ts";
 import { askBloomDefaults, bloomDefaultsIn } from "../../../core/remote/replicaof/bloom_defaults.ts";
+import { askStreamWindow } from "../../../core/remote/replicaof/stream_defaults.ts";
 import { CommandLog } from "../../../core/remote/replicaof/command_log.ts";
 import { renamesOf } from "../../../core/frontend/renames.ts";
 import { encodeReply } from "../../../core/keyspace/protocol/reply.ts";
@@ -126,4 +127,18 @@ Deno.test("the defaults of Bloom filters are parameters in Redis 8, and the modu
   assertEquals(await ask({ CONFIG: ["bf-initial-size", "7"], MODULE: [module] }), { CAPACITY: "7" });
   assertEquals(await ask({ CONFIG: [], MODULE: [module] }), { ERROR: "0.2" });
   assertEquals(await ask({}), {});
+});
+
+Deno.test("the deduplication window of streams is that of the source's parameters, if it tells them", async () => {
+  const ask = (reply?: string[]) =>
+    askStreamWindow({ optional: <Reply>() => Promise.resolve(reply as Reply) });
+  assertEquals(await ask(["stream-idmp-maxsize", "1000", "stream-idmp-duration", "7"]), {
+    seconds: 7,
+    count: 1000,
+  });
+  assertEquals([await ask([]), await ask(), await ask(["stream-idmp-maxsize", "0"])], [
+    undefined,
+    undefined,
+    undefined,
+  ]);
 });

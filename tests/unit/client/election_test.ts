@@ -72,3 +72,24 @@ Deno.test("a plain lock excludes candidates, and is no leader", async () => {
   assertEquals((await world.failure(kv.leader("e"))).code, "refused");
   assertEquals((await world.failure(kv.elect("f", undefined))).code, "invalid");
 });
+
+Deno.test("a failover keeps the leader, its token and the order of the candidates", async () => {
+  const world = await PackageWorld.start({ standbys: 2 });
+  const { kv } = world.application();
+  const first = await world.run(world.application().kv.elect("e", 0));
+  const order: number[] = [];
+  const campaigns = [];
+  for (const i of [1, 2, 3]) {
+    campaigns.push(world.application().kv.elect("e", i).then((lead) => order.push(i) && lead.resign()));
+    await world.pass(100);
+  }
+  world.stage.ownerOf("e").kill("process");
+  await world.pass(12_000);
+  assertEquals([first.lost.aborted, (await world.run(kv.leader("e")))?.token, order], [
+    false,
+    first.token,
+    [],
+  ]);
+  await world.run(Promise.all([first.resign(), ...campaigns]));
+  assertEquals(order, [1, 2, 3]);
+});

@@ -131,6 +131,46 @@ for (
   });
 }
 
+for (const how of ["gives up", "crashes"]) {
+  Deno.test(`lock: a slow waiter is not overtaken when the one behind it ${how}`, async () => {
+    const world = await PackageWorld.start();
+    const held = await world.run(world.application().kv.lock("job"));
+    const [slow, middle, last] = Array.from({ length: 3 }, () => world.application());
+    const controller = new AbortController();
+    const slowLock = slow!.kv.lock("job");
+    await world.pass(50);
+    middle!.kv.lock("job", { ttlMs: 1000, signal: controller.signal }).catch(() => {});
+    await world.pass(50);
+    const lastLock = last!.kv.lock("job");
+    await world.pass(50);
+    slow!.process.pause();
+    await world.run(held.release());
+    if (how === "crashes") middle!.process.kill();
+    else controller.abort();
+    await world.pass(1500);
+    slow!.process.resume();
+    const lock = await world.run(slowLock, 100);
+    await world.run(lock.release());
+    assert((await world.run(lastLock, 100)).token > lock.token);
+  });
+}
+
+Deno.test("lock: among busy processes, a handover costs one listing of the queue", async () => {
+  const world = await PackageWorld.start();
+  let turns = 0;
+  let listings = 0;
+  const work = async ({ kv, transport }: Started) => {
+    const call = transport.call.bind(transport);
+    transport.call = (to, method, ...rest) => {
+      if (method.path === methods.list.path && turns >= 20) listings++;
+      return call(to, method, ...rest);
+    };
+    for (; turns < 120; turns++) await (await kv.lock("job")).release();
+  };
+  await world.run(Promise.all(Array.from({ length: 4 }, () => work(world.application()))));
+  assert(listings <= 130, `${listings} listings for 100 handovers`);
+});
+
 Deno.test("lock: an abort while the put is in flight gives the lock back", async () => {
   const world = await PackageWorld.start();
   const application = world.application();

@@ -23,8 +23,9 @@ Deno.test("a login that servers would ignore is refused", async () => {
 });
 
 Deno.test("no choice of data or login is ignored, by connect or by a call", async () => {
-  assertThrows(() => connect(undefined, { db: 1 }), KvError, "only on database 0");
-  await connect(undefined, { db: 0 }).close();
+  for (const db of [-1, 0.5, Infinity]) {
+    assertThrows(() => connect(undefined, { db }), KvError, "whole number");
+  }
   for (const name of ["database", "dbIndex", "keyPrefix", "host", "url", "username", "redisPassword"]) {
     assertThrows(() => connect(undefined, { [name]: "1" }), KvError, "will not ignore");
   }

@@ -17,32 +17,39 @@ export interface Started extends Application {
 }
 
 export class PackageWorld {
-  readonly stage = new Stage({
-    name: "package",
-    about: "",
-    masters: 1,
-    standbys: 0,
-    script: () => Promise.resolve(),
-  });
+  readonly stage: Stage;
   #started = 0;
 
-  static async start(): Promise<PackageWorld> {
-    const world = new PackageWorld();
+  constructor(standbys: number) {
+    this.stage = new Stage({
+      name: "package",
+      about: "",
+      masters: 1,
+      standbys,
+      script: () => Promise.resolve(),
+    });
+  }
+
+  /** Starts one data node, and waits until the standbys are in sync. */
+  static async start({ standbys = 0 } = {}): Promise<PackageWorld> {
+    const world = new PackageWorld(standbys);
     const { stage } = world;
     stage.start(...stage.cluster.names);
+    const isWhole = () => stage.cluster.slots.every((slot) => stage.inSync(slot).length === 1 + standbys);
+    if (standbys > 0) await stage.until("each slot has its replicas", isWhole);
     await stage.put("started", "");
     await stage.delete("started");
     return world;
   }
 
-  application(prefix = ""): Started {
+  application(prefix = "", db = 0): Started {
     const { network, scheduler, workload } = this.stage.cluster;
     const process = new SimProcess(scheduler, `application${++this.#started}`);
     const random = new SeededRandom(process.name);
     const clock = new SimClock(process, random, { rate: 1, offsetMs: 0, wallAheadMs: 0, timerLateMsMax: 0 });
     const warnings: string[] = [];
     const log = (level: string, message: string) => void (level === "warn" && warnings.push(message));
-    const ports = { clock, random, transport: new SimTransport(network, process), log };
+    const ports = { clock, random, transport: new SimTransport(network, process), log, db };
     return Object.assign(new Application(ports, workload.masters, prefix), {
       process,
       transport: ports.transport,
@@ -85,4 +92,17 @@ export class PackageWorld {
   heal(): void {
     this.stage.cluster.network.healAll();
   }
+}
+
+/** Lets the application see every ring as one of release 0.9. */
+export function atLevel9(application: Started): Started {
+  const { transport } = application;
+  const lowered = <T>(reply: T): T => "clusterId" in Object(reply) ? { ...reply, level: 9 } : reply;
+  const call = transport.call.bind(transport);
+  const stream = transport.stream.bind(transport);
+  transport.call = async (to, method, request, timeoutMs) =>
+    lowered(await call(to, method, request, timeoutMs));
+  transport.stream = (to, method, replies) =>
+    stream(to, method, { ...replies, message: (reply) => replies.message(lowered(reply)) });
+  return application;
 }

@@ -1,7 +1,7 @@
 /** Lists in reverse, on a simulated cluster. */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { PackageWorld } from "./package_world.ts";
+import { atLevel9, PackageWorld } from "./package_world.ts";
 
 Deno.test("a list in reverse mirrors the list, across pages and owners", async () => {
   const world = await PackageWorld.start();
@@ -29,18 +29,14 @@ Deno.test("a list in reverse mirrors the list, across pages and owners", async (
 
 Deno.test("what a server of 0.9 lacks is refused at its ring level", async () => {
   const world = await PackageWorld.start();
-  const { kv, transport } = world.application();
-  const lowered = <T>(reply: T): T => "clusterId" in Object(reply) ? { ...reply, level: 9 } : reply;
-  const call = transport.call.bind(transport);
-  const stream = transport.stream.bind(transport);
-  transport.call = async (to, method, request, timeoutMs) =>
-    lowered(await call(to, method, request, timeoutMs));
-  transport.stream = (to, method, replies) =>
-    stream(to, method, { ...replies, message: (reply) => replies.message(lowered(reply)) });
+  const { kv } = atLevel9(world.application());
   const calls = [
     () => kv.expire("a", 1000),
     () => kv.persist("a"),
     () => kv.resumeWatch("a", "").next(),
+    () => kv.elect("a", 1),
+    () => kv.leader("a"),
+    () => kv.watchLeader("a").next(),
     () => kv.put("a", 1, { keepTtl: true }),
     () => kv.list("", { reverse: true }).next(),
   ];

@@ -69,6 +69,7 @@ function filled(message: object, random: SeededRandom): Record<string, unknown> 
     reads: () => some(() => bytesOf(random.pick(KEYS))),
     condition: () =>
       random.chance(0.6) ? undefined : random.pick([ABSENT, { kind: { $case: "version", version: 1 } }]),
+    session: () => random.chance(0.1) ? random.bytes(16) : undefined,
     writeId: () => undefined,
     atMostOnce: () => false,
     sequence: () => 0,

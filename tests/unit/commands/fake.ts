@@ -15,6 +15,7 @@ import type {
   Lock,
   LockOptions,
   ServerStatus,
+  Session,
   SnapshotSink,
   Sum,
   TransactionWork,
@@ -66,6 +67,7 @@ export function node(address: string, label: number): RingNode {
 
 /** Two data nodes with the labels 0 and 68; a key lies on the nearer one, the lower label where both are as near. */
 export class FakeClient implements Client {
+  readonly db = 0;
   readonly nodes = [node("127.0.0.1:43309", 0), node("127.0.0.1:39755", 68)];
   readonly entries = new Map<string, Listed & { readonly untilMs?: number }>();
   servers: ServerStatus[] = [];
@@ -132,6 +134,8 @@ export class FakeClient implements Client {
     scan: () => Promise.reject(new Error("only a front end scans")),
     sizes: () => Promise.reject(new Error("only a front end asks for sizes")),
     browse: () => Promise.resolve({ entries: [], next: undefined, failure: undefined }),
+    list: (db, prefix, options) => this.list(prefix, db === 0 ? options : { limit: 0 }),
+    count: (db, prefix) => db === 0 ? this.count(prefix) : Promise.resolve(0),
     describe: async (db, key) => {
       // Unlike `get`, it accepts the empty key, which only a Redis client can write.
       const found = db === 0 && key.length > 0 ? await this.get(key) : undefined;
@@ -251,6 +255,17 @@ export class FakeClient implements Client {
       closing: new AbortController().signal,
     });
     return locks.acquire(name, { timeoutMs: 1000, ...options });
+  }
+
+  session(): Promise<Session> {
+    const keys: Key[] = [];
+    const put: Session["put"] = async (key, value, options) => {
+      const result = await this.put(key, value, options);
+      if (result.outcome !== "condition-failed") keys.push(key);
+      return result;
+    };
+    const close = async () => void await Promise.all(keys.map((key) => this.delete(key)));
+    return Promise.resolve({ put, lost: new AbortController().signal, close, [Symbol.asyncDispose]: close });
   }
 
   listSlot(prefix: Key): Promise<Listed[]> {

@@ -7,7 +7,7 @@ import { lineOf, userWith } from "../../../core/acl/rules.ts";
 import { editing, withUserChange } from "../../../core/acl/users.ts";
 import { wholeUserIn } from "../../../core/acl/whole_user.ts";
 import { hashOfToken } from "../../../core/tls/certificates.ts";
-import { hashOfPassword } from "../../../core/platform/password.ts";
+import { hashOfPassword } from "../../../core/platform/password_hash.ts";
 import { createRing, type Ring } from "../../../core/ring/ring.ts";
 import type { User } from "../../../proto/gen/kv/v1/ring.ts";
 

@@ -94,6 +94,22 @@ Deno.test("Tab adds only what all keys share, also those that it does not show",
   }
 });
 
+Deno.test("Tab offers the keys of the line's database, and nothing for a flag's value or within quotes", async () => {
+  const client = new FakeClient();
+  await client.put("origin", "");
+  const expected = {
+    "get --raw o": "origin",
+    "get --db 1 o": undefined,
+    "get --addr :1 o": undefined,
+    "get --output o": undefined,
+    'get "an o': undefined,
+    "call --db 1 hgeta": "hgetall ",
+  };
+  for (const [line, word] of Object.entries(expected)) {
+    assertEquals((await complete(shellOn(client), line)).word, word, line);
+  }
+});
+
 Deno.test("Ctrl-C closes the command's client, drops what waits, and prompts only after the end", async () => {
   const terminal = new FakeTerminal();
   const client = new FakeClient();

@@ -49,6 +49,8 @@ Deno.test("closed: a flush that waits for the cluster never runs", async () => {
   const gone = connect("flushall");
   await stage.pass(200);
   leave(gone);
+  // Its placeholder is as slow, and comes too late.
+  await stage.pass(100);
   assertEquals(await outcome(), "kept");
 });
 

@@ -111,7 +111,6 @@ export class TestLane implements Lane {
   proceed = () => {};
   keepPlace = () => {};
   readonly place = "none";
-  unsentWrites = () => [];
   abandon = () => {};
   unblock = () => false;
   close = () => void (this.isClosed = true);

@@ -22,13 +22,18 @@ async function starting(hasUsers = false, options: Partial<LoadingOptions> = {})
     logins: {
       isNeeded: hasUsers,
       accepts: (user, password) => user === password && ["root", "probe", "gone"].includes(user),
+      knows: (user) => ["root", "probe", "gone"].includes(user),
       userOf: (name) => userWith(name, rulesOf(name)),
     },
     ...options,
   });
   const frontEnd = await FrontEnd.start({ ...world.frontEnd.world, accounts });
-  const connect = () => {
+  const connect = (commonName?: string) => {
     const client = new TestClient("127.0.0.1:1000");
+    if (commonName !== undefined) {
+      frontEnd.parameters.set({ "tls-auth-clients-user": "cn" });
+      Object.assign(client, { certifiedNames: () => ({ cn: [commonName], uri: [] }) });
+    }
     client.receiver = frontEnd.accept(client);
     return client;
   };
@@ -49,6 +54,30 @@ Deno.test("loading: commands get LOADING, and the connection goes on with what i
   assertEquals(world.units.map(({ db, calls }) => [db, calls]), [[2, [["SET", "b", "2"]]]]);
   assertMatch(await client.ask("CLIENT INFO"), /name=app .* user=root .*resp=3 lib-name=lib /);
   assertEquals(await connect().ask("AUTH ann ann", "PING"), "+OK +PONG");
+});
+
+Deno.test("loading: a client with a certificate is answered, and the cluster decides on its login afterwards", async () => {
+  const { world, stops, connect, open } = await starting(true);
+  const { accounts } = world.frontEnd;
+  accounts.assume = (name) => accounts.login(name, name);
+  const root = connect("root");
+  const ann = connect("ann");
+  const gone = connect("gone");
+  const stranger = connect("stranger");
+  for (const client of [root, ann, gone, stranger]) {
+    assertEquals(await client.ask("SELECT 1", "PING", "SET a 1"), `+OK ${LOADING} ${LOADING}`);
+  }
+  assertMatch(await root.ask("INFO persistence"), /loading:1/);
+  assertEquals(await connect("stranger").ask("INFO"), "");
+  assertMatch(await connect("probe").ask("INFO"), /^-NOPERM/);
+  assertMatch(await root.ask("CONFIG GET maxclients"), /maxclients/);
+  assertMatch(await stranger.ask("SHUTDOWN"), /^-NOPERM/);
+  assertEquals(stops, []);
+  await open();
+  assertMatch(await root.ask("CLIENT INFO"), / db=1 .* user=root /);
+  assertMatch(await ann.ask("CLIENT INFO"), / user=ann /);
+  assertMatch(await stranger.ask("PING"), /^-NOAUTH/);
+  assert(gone.isClosed);
 });
 
 Deno.test("loading: what Redis answers meanwhile is answered", async () => {
@@ -125,6 +154,24 @@ Deno.test("loading: what needs the cluster waits, however long, unless its clien
   assertEquals([subscriber.isClosed, watcher.isClosed, probe.isClosed], [false, false, true]);
   await open();
   assertEquals([await subscriber.ask(), await watcher.ask()], ["*3 $9 subscribe $4 news :1", "+OK +PONG"]);
+});
+
+Deno.test("loading: a client that leaves while its login is repeated at the cluster ends nothing", async () => {
+  const { connect, open } = await starting();
+  const probe = connect();
+  const opened = open();
+  const sent = probe.send(wire("SET", "a", "1"));
+  probe.receiver.ended!();
+  await Promise.all([opened, sent]);
+  assertEquals(await connect().ask("PING"), "+PONG");
+});
+
+Deno.test("loading: a transaction queues what is allowed meanwhile", async () => {
+  const { connect, open } = await starting();
+  const client = connect();
+  assertEquals(await client.ask("MULTI", "SELECT 1"), "+OK +QUEUED");
+  await open();
+  assertEquals(await client.ask("EXEC"), "*1 +OK");
 });
 
 Deno.test("loading: the cluster decides on every login", async () => {

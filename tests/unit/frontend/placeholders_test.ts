@@ -4,6 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import type { Placement } from "../../../core/frontend/flow/hang_guard.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { Upstream } from "../../../core/router/upstream.ts";
+import { StagedRun } from "../../../core/txn/staged/run.ts";
 import { Transactions } from "../../../core/txn/transactions.ts";
 import { Connection } from "../router/world.ts";
 import { intercept } from "../txn/spies.ts";
@@ -23,7 +24,12 @@ async function behindMulti(placement: Placement, msn = 1) {
     assert((await long.ask()).endsWith("+OK"));
     return await base.call("lrange {a}held 0 -1; lrange q 0 -1");
   };
-  return { ...base, long, listsAtEnd };
+  /** Lets this time pass, in which the MULTI gets no further. */
+  const prolong = async (ms: number) => {
+    using _ = intercept(StagedRun.prototype, "poll", () => "waiting" as const);
+    await stage.pass(ms);
+  };
+  return { ...base, long, listsAtEnd, prolong };
 }
 
 for (const placement of ["standalone", "node"] as const) {
@@ -89,7 +95,7 @@ Deno.test("placeholder: a blocked command still ends with its connection", async
 });
 
 Deno.test("placeholder: a front end that falls silent frees the keys, and its writes never run", async () => {
-  const { connect, listsAtEnd, newRouter, stage } = await behindMulti("proxy");
+  const { connect, listsAtEnd, newRouter, prolong, stage } = await behindMulti("proxy");
   leave(connect("rpush {a}held old", "rpush q old"));
   await stage.pass(50);
   // From here on, no renewal and no end of the placeholder reaches the owner.
@@ -100,6 +106,7 @@ Deno.test("placeholder: a front end that falls silent frees the keys, and its wr
     return body.$case === "placeholder" ? 0 : request.call(this, body, ...rest);
   };
   void new Connection(newRouter({ timeoutMs: 60_000 })).send("rpush q new");
+  await prolong(4000);
   assertEquals(await listsAtEnd(), "multi; new");
 });
 
@@ -131,15 +138,74 @@ Deno.test("placeholder: a node whose Lamport clock is behind does not borrow a p
   assertEquals(await listsAtEnd(), "multi old; old new");
 });
 
-for (
-  const [later, expected] of [["rpush q new", "new"], ["rpush other new", "old"], ["llen q", "old"]] as const
-) {
-  Deno.test(`no place: after a later "${later}", the end of a long pipeline leaves "${expected}"`, async () => {
-    const { connect, outcome } = await scene("standalone");
-    const writes = Array.from({ length: 40 }, (_, i) => `set k${i} ${"v".repeat(10_000)}`);
-    // CLIENT ID waits for the write before it, so that the rest has not started at the close.
-    leave(connect("rpush first 1", "client id", ...writes, "rpush q old"));
-    connect(later);
-    assertEquals(await outcome(), expected);
+const sets = (count: number, bytes: number) =>
+  Array.from({ length: count }, (_, i) => `set k${i} ${"v".repeat(bytes)}`);
+const PUSH_TO_Q = `"return redis.call('rpush', 'q', 'old')"`;
+
+/** Commands whose keys cannot all be pinned by name, and what they leave in the list `q` before a later write. */
+const UNNAMED = {
+  "a pipeline of 3 MB": [[...sets(60, 50_000), "rpush q old"], "old new"],
+  "a script that declares no key": [[`eval ${PUSH_TO_Q} 0`], "old new"],
+  "a flush": [["flushall"], "new"],
+  "the writes behind a flush": [["rpush q flushed", "flushall", "rpush q old"], "old new"],
+} as const;
+
+for (const [name, [lines, expected]] of Object.entries(UNNAMED)) {
+  for (const msn of [1, 13]) {
+    Deno.test(`wide placeholder: no write of another front end overtakes ${name}, with ${msn} slots`, async () => {
+      const { connect, machine, newRouter, outcome, stage } = await scene("proxy", { config: { msn } });
+      for (const { name } of stage.cluster.nodes) stage.cluster.network.slow(machine.name, name, 10);
+      // CLIENT ID waits for the write before it, so that the rest has not started at the close.
+      leave(connect("rpush first 1", "client id", ...lines));
+      await stage.pass(1);
+      const other = new Connection(newRouter({ timeoutMs: 60_000 }));
+      await stage.pass(15);
+      void other.send("rpush q new");
+      await stage.pass(2000);
+      assertEquals(await outcome(), expected);
+    });
+  }
+}
+
+Deno.test("wide placeholder: a flush that is being prepared keeps its place", async () => {
+  const { connect, outcome } = await scene("standalone");
+  leave(connect("flushall"));
+  connect("rpush q new");
+  assertEquals(await outcome(), "new");
+});
+
+Deno.test("wide placeholder: it gives way to a write that it holds up for long, and its own never run", async () => {
+  const { connect, listsAtEnd, long, prolong, stage } = await behindMulti("proxy");
+  leave(connect("rpush {a}held old", `eval ${PUSH_TO_Q} 0`));
+  await stage.pass(50);
+  const later = connect("rpush q new");
+  await prolong(2500);
+  assertEquals([await later.ask(), (await long.ask()).includes("*201")], [":1", false]);
+  assertEquals(await listsAtEnd(), "multi; new");
+});
+
+for (const [later, expected] of [["q", "multi; new"], ["other", "multi old old; old old"]] as const) {
+  Deno.test(`placeholder: after a later write to ${later}, scripts that do not declare q leave "${expected}"`, async () => {
+    const { connect, listsAtEnd, newRouter, stage } = await behindMulti("proxy");
+    const script = `eval "redis.call('rpush', KEYS[1], 'old'); redis.call('rpush', 'q', 'old')" 1 {a}held`;
+    leave(connect("set {a}fill0 old", "client id", script, script));
+    await stage.pass(50);
+    void new Connection(newRouter({ timeoutMs: 60_000 })).send(`rpush ${later} new`);
+    assertEquals(await listsAtEnd(), expected);
+  });
+}
+
+for (const what of ["owner", "front end"] as const) {
+  Deno.test(`placeholder: a write keeps its place while its ${what} gets no CPU for a while`, async () => {
+    const { connect, hang, listsAtEnd, machine, prolong, stage } = await behindMulti("proxy");
+    leave(connect("rpush {a}held old", "rpush q old"));
+    await stage.pass(100);
+    if (what === "front end") await hang(1500);
+    else {
+      stage.cluster.network.slow(stage.ownerOf("q").name, machine.name, 1500);
+      await prolong(2000);
+      stage.cluster.network.slow(stage.ownerOf("q").name, machine.name, 0);
+    }
+    assertEquals(await listsAtEnd(), "multi old; old");
   });
 }

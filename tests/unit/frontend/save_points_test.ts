@@ -9,7 +9,7 @@ import { KvError } from "../../../core/platform/errors.ts";
 import { troublesOf } from "../../../core/platform/troubles.ts";
 
 /** A server with these save points, whose saves last until the test ends them. */
-async function saving(points: string, { isFresh = true } = {}) {
+async function saving(points: string, { isFresh = true, isSetAside = false } = {}) {
   const node: { rows: number | undefined } = { rows: 0 };
   const saves: { end(): void; signal: AbortSignal }[] = [];
   const save = (_: unknown, signal: AbortSignal) =>
@@ -17,10 +17,11 @@ async function saving(points: string, { isFresh = true } = {}) {
       signal.onabort = () => reject(signal.reason);
       saves.push({ end: () => resolve(undefined), signal });
     });
-  const dumpFile = { savedMs: 1, check() {}, save };
+  const dumpFile = { savedMs: 1, isSetAside, check() {}, save };
+  const stops: string[] = [];
   const world = await FrontWorld.start({}, false, {
     parameters: new ParameterStore({ save: points.split(" ").filter(Boolean) }),
-    process: { dumpFile, changedRows: () => node.rows },
+    process: { dumpFile, changedRows: () => node.rows, shutdown: (wish) => stops.push(wish) },
   });
   const savePoints = new SavePoints(world.frontEnd, isFresh ? 0 : undefined);
   /** Lets time pass, and returns the number of saves that have begun so far. */
@@ -33,7 +34,7 @@ async function saving(points: string, { isFresh = true } = {}) {
     return saves.length;
   };
   const info = (field: string) => saveFields(world.frontEnd.sessions.values().next().value!)[field];
-  return { world, info, client: world.connect(), node, saves, dumpFile, savePoints, after };
+  return { world, info, client: world.connect(), node, saves, stops, dumpFile, savePoints, after };
 }
 
 Deno.test("save points: one is due when it has both its time and its changes", async () => {
@@ -62,6 +63,13 @@ Deno.test("save points: changes that the node may have missed count as enough", 
   assertEquals(await after(1), 2);
   saves[1]!.end();
   assertEquals(await after(20), 2);
+});
+
+Deno.test("save points: a save that the last stop has left out is made at once", async () => {
+  const { saves, after } = await saving("3600 1", { isFresh: false, isSetAside: true });
+  assertEquals(await after(1), 1);
+  saves[0]!.end();
+  assertEquals(await after(20), 1);
 });
 
 Deno.test("save points: saves take a tenth of the time at most, and the log says so", async () => {
@@ -128,6 +136,16 @@ Deno.test("save points: a stop saves if Redis would, unless a save has just had 
     await stopped;
     assertEquals(saves.length, count);
   }
+});
+
+Deno.test("save points: SHUTDOWN SAVE tells the stop whether it has saved", async () => {
+  const { world, client, stops, dumpFile, savePoints } = await saving("");
+  dumpFile.save = () => Promise.resolve(undefined);
+  await client.ask("SHUTDOWN SAVE");
+  dumpFile.save = () => Promise.reject(new KvError("refused", "the disk is full"));
+  await world.connect().ask("SHUTDOWN SAVE FORCE");
+  assertEquals(stops, ["saved", "save"]);
+  assertEquals(savePoints.savesAtStop("saved"), true);
 });
 
 Deno.test("save points: a stop fails if its save does", async () => {

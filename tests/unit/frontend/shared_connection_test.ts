@@ -72,7 +72,7 @@ Deno.test("shared connection: a blocked command times out, so that those behind 
   await main("HELLO 3", "SUBSCRIBE news");
   main.client.receiver.data(bytesFromBinary("BLPOP jobs 0\r\nINCR n\r\n"));
   assertEquals(await main(), "");
-  for (const { link } of frontEnd.sessions.values()) link.gap("a node has gone");
+  for (const { link } of frontEnd.sessions.values()) link.events.gap("a node has gone");
   await stage.until("the connection closes", () => main.client.isClosed);
   assertEquals(await main(), "_ 1");
 });

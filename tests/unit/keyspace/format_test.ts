@@ -20,8 +20,8 @@ Deno.test("format: a small hash and a small sorted set lie in their keys' rows",
 
 Deno.test("format: a longer list has an ID, a root with counts, and numbered pages", () => {
   const keyspace = new MemoryKeyspace();
-  const a = "a".repeat(600);
-  const b = "b".repeat(600);
+  const a = "a".repeat(5000);
+  const b = "b".repeat(5000);
   keyspace.call("RPUSH", "list", a, b);
   keyspace.call("RPUSH list c");
   const id = rowOf(keyspace, "list").slice(2, 14);
@@ -29,8 +29,8 @@ Deno.test("format: a longer list has an ID, a root with counts, and numbered pag
   const children = "\0\x0a\0\0\0\x01\0\0\0\0\0\x01" + "\0\x0a\0\0\0\x02\0\0\0\0\0\x02";
   assertEquals(rowOf(keyspace, "list"), `\x12\0${name("\x03")}` + `\x01\x18\x01${children}`);
   assertEquals([...keyspace.pages].map(([key, value]) => [key.slice(1), readBinary(value)]), [
-    [name("\x01"), `\0\xd8\x04${a}`],
-    [name("\x02"), `\0\xd8\x04${b}\0\x01c`],
+    [name("\x01"), `\0\x88\x27${a}`],
+    [name("\x02"), `\0\x88\x27${b}\0\x01c`],
   ]);
 });
 

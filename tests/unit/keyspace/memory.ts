@@ -18,6 +18,9 @@ import { discard, expireWholeHash, timerEffect } from "../../../core/keyspace/tr
 /** A reply as plain data: statuses, errors and doubles are `+OK`, `-ERR ...` and `1.5`, and all aggregates are arrays. */
 export type Plain = string | number | bigint | boolean | null | Plain[];
 
+/** With this `pieceBytes`, no leaf is wide, as in 0.9. */
+export const NARROW_PIECE_BYTES = 32 << 10;
+
 const SLOTS = 13;
 const DRAFTS_MAX = 100;
 
@@ -171,6 +174,7 @@ export class MemoryKeyspace {
           (which === "all" ? ALL_LOW_DATABASES : [which]).filter((db) => keys(db, "").length > 0),
         clear: (db, remove) => keys(db, "").forEach((key) => remove(key)),
         keys,
+        sessionMarks: () => [],
         scan: (db, prefix) => ({ keys: keys(db, prefix), next: 0, visited: this.keys.size }),
       }),
       read: (space, key) => {

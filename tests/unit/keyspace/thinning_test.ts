@@ -136,6 +136,25 @@ for (const [type, swingOf] of Object.entries(SWINGS)) {
   });
 }
 
+Deno.test("thinning: a member that comes and goes among wide leaves does not keep splitting and merging them", () => {
+  for (const [others, bytes] of [[30, 10], [30, 3000], [120, 120], [900, 10], [900, 2500]] as const) {
+    const keyspace = new MemoryKeyspace();
+    const swing = () =>
+      ["SADD", "SREM"].map((command) => {
+        const before = new Set(keyspace.pages.keys());
+        keyspace.call(command, "k", "v".repeat(bytes));
+        return before.symmetricDifference(new Set(keyspace.pages.keys())).size;
+      });
+    // A set with a long member is hashed from the start.
+    keyspace.call("SADD", "k", "x".repeat(600));
+    for (let n = 0; n < 200; n++) {
+      keyspace.call("SADD", "k", `${n}`.padEnd(others, "."));
+      for (let i = 0; i < 3; i++) swing();
+      assertEquals(swing(), [0, 0], `${bytes} bytes beside ${n + 1} members of ${others}`);
+    }
+  }
+});
+
 Deno.test("thinning: HSCAN returns each field that stays, while pages merge under its cursor", () => {
   const { kept, gone } = thinned(0.06);
   const keyspace = keyspaceOf(ALL.map(HASH.add));

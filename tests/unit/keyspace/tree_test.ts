@@ -1,16 +1,24 @@
 /** The counted B+tree against a sorted array. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { openCollection, type StoredCollection } from "../../../core/keyspace/redis/collection.ts";
+import {
+  type CollectionType,
+  openCollection,
+  type StoredCollection,
+} from "../../../core/keyspace/redis/collection.ts";
 import { RowType } from "../../../core/keyspace/rows.ts";
 import { type Entry, firstWhere } from "../../../core/keyspace/tree/page.ts";
 import type { Tree } from "../../../core/keyspace/tree/tree.ts";
-import { MemoryKeyspace } from "./memory.ts";
+import { MemoryKeyspace, NARROW_PIECE_BYTES } from "./memory.ts";
 
-/** Opens the key as a stream, which may be empty, and saves it. */
-function change<T>(keyspace: MemoryKeyspace, work: (collection: StoredCollection) => T): T {
+/** Opens the key, and saves it. */
+function change<T>(
+  keyspace: MemoryKeyspace,
+  type: CollectionType,
+  work: (collection: StoredCollection) => T,
+): T {
   return keyspace.atomically((session) => {
-    const collection = openCollection(session, "key", RowType.Stream);
+    const collection = openCollection(session, "key", type);
     const result = work(collection);
     collection.save();
     return result;
@@ -64,15 +72,29 @@ function step(
   assertEquals(tree.count, model.length);
 }
 
-for (const padding of [0, 120]) {
-  Deno.test(`tree: two trees with keys of ${padding} bytes or more agree with arrays, and leak no page`, () => {
+const SHAPES = [
+  { leaves: "narrow", type: RowType.Stream, padding: 0 },
+  { leaves: "narrow", type: RowType.Stream, padding: 120 },
+  { leaves: "wide", type: RowType.SortedSet, padding: 120 },
+  // So it is during an upgrade from 0.9.
+  { leaves: "alternating", type: RowType.SortedSet, padding: 60 },
+] as const;
+
+for (const { leaves, type, padding } of SHAPES) {
+  Deno.test(`tree: two trees with ${leaves} leaves and keys from ${padding} bytes agree with arrays, and leak no page`, () => {
     const keyspace = new MemoryKeyspace();
     const below = (n: number) => Math.floor(keyspace.context.random() * n);
-    const models: [Entry[], Entry[]] = [[], []];
+    const models: [Entry[], Entry[]] = [[{ key: "", value: "" }], []];
+    // No step deletes this entry, which keeps a sorted set's key.
+    change(keyspace, type, ({ tree }) => tree.set("", ""));
+    const { pieceBytes } = keyspace.limits;
     let height = 0;
     for (const grows of [true, false, true, false]) {
       for (let round = 0; round < 400; round++) {
-        change(keyspace, ({ tree, index }) => {
+        if (leaves === "alternating") {
+          keyspace.limits.pieceBytes = round % 100 < 70 ? pieceBytes : NARROW_PIECE_BYTES;
+        }
+        change(keyspace, type, ({ tree, index }) => {
           for (let n = below(10); n >= 0; n--) step(tree, models[0], below, grows, padding);
           step(index, models[1], below, grows, padding);
           height = Math.max(height, tree.root.height);
@@ -81,7 +103,7 @@ for (const padding of [0, 120]) {
         if (round % 50 === 0) assertEquals(keyspace.audit(), []);
       }
       assertEquals(
-        change(keyspace, ({ tree, index }) => [[...tree.ascending()], [...index.ascending()]]),
+        change(keyspace, type, ({ tree, index }) => [[...tree.ascending()], [...index.ascending()]]),
         models,
       );
     }
@@ -98,6 +120,7 @@ Deno.test("tree: the audit finds keys out of order, a leaked page, and a page th
     const keyspace = new MemoryKeyspace();
     change(
       keyspace,
+      RowType.Stream,
       ({ tree }) => tree.insertAt(0, [...keys].map((key) => ({ key, value: "v".repeat(600) }))),
     );
     spoil(keyspace);

@@ -6,7 +6,7 @@ import { Credentials } from "../../../core/cluster/credentials.ts";
 import { SecretLogin } from "../../../core/cluster/secret_node.ts";
 import { SharedSecret } from "../../../core/cluster/shared_secret.ts";
 import { KvError, UnreachableError } from "../../../core/platform/errors.ts";
-import { tokenOfPassword } from "../../../core/platform/password.ts";
+import { tokenOfPassword } from "../../../core/platform/password_hash.ts";
 import type { Transport } from "../../../core/platform/ports.ts";
 import { leftOpenNotes } from "../../../core/health/logins.ts";
 import { asMember, createRing, type Ring } from "../../../core/ring/ring.ts";
@@ -39,7 +39,7 @@ class Nodes {
   #ring: Ring | undefined;
   #starts = 0;
 
-  constructor(private readonly password?: string) {
+  constructor(private readonly password?: string, private readonly areMasters = false) {
     for (const name of NAMES) this.start(name);
   }
 
@@ -72,7 +72,7 @@ class Nodes {
       login,
       root: "/kv",
       credentials,
-      mayClose: true,
+      isNode: !this.areMasters,
       hasOnlyTls: false,
       save,
     });
@@ -167,6 +167,19 @@ Deno.test("shared secret: a later password ends the one that anybody could read,
   assertEquals(nodes.closed, "abc");
   assertMatch(nodes.accepted, SECRET);
   assert(!nodes.first.credentials.trusts(readable));
+});
+
+Deno.test("shared secret: masters close the tree, and their password is a way back in until a node has joined", async () => {
+  const masters = new Nodes("pw", true);
+  const founding = masters.first.credentials.foundingSecret!;
+  await masters.change((ring) => ({ ...ring, standbys: [] }));
+  assertEquals([masters.closed, masters.accepted.split(",").slice(1)], ["abc", [founding]]);
+  await masters.change((ring) => ({
+    ...ring,
+    standbys: [asMember({ ref: { id: "a", incarnation: 1 }, address: "a" })],
+  }));
+  assertMatch(masters.accepted, SECRET);
+  assertNotEquals(masters.accepted, founding);
 });
 
 Deno.test("shared secret: no door closes before level 10, and the status says so", async () => {

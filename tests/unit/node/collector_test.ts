@@ -6,16 +6,16 @@ import type { Reply } from "../../../core/keyspace/protocol/reply.ts";
 import { Space } from "../../../core/keyspace/rows.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import type { Machine } from "../../sim/machine.ts";
-import { plain } from "../keyspace/memory.ts";
+import { NARROW_PIECE_BYTES, plain } from "../keyspace/memory.ts";
 import { command, world } from "../txn/world.ts";
 
-/** Each fills a page. */
+/** Each fills a narrow page. */
 function elements(count: number): string[] {
   return Array.from({ length: count }, (_, i) => String(i).padEnd(600, "e"));
 }
 
 async function redisWorld(config?: Parameters<typeof world>[0]) {
-  const base = await world(config);
+  const base = await world({ pieceBytes: NARROW_PIECE_BYTES, ...config });
   const { stage, run, complete, slotOf } = base;
   /** Runs a command at this slot, which gets its key by delegation if need be. */
   const callAt = async (slot: number, ...args: string[]) => {

@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { world } from "../router/world.ts";
+import { troublesOf } from "../../../core/platform/troubles.ts";
 
 const MIB = 1 << 20;
 const VALUE = "v".repeat(100_000);
@@ -27,6 +28,7 @@ async function store(config: Parameters<typeof world>[0], freeBytes?: number) {
       await run(client.admin.setMaxmemory({ bytes, policy }));
       await stage.pass(1000);
     },
+    pass: (ms: number) => stage.pass(ms),
     logged: (pattern: RegExp) => [...stage.cluster.counts.keys()].filter((text) => pattern.test(text)),
   };
 }
@@ -67,16 +69,30 @@ Deno.test("disk usage: a short disk is reclaimed early, so overwrites of data th
 });
 
 Deno.test("disk usage: a cache warns of a disk that cannot hold maxmemory, and evicts instead of refusing", async () => {
-  const { write, limit, logged, call } = await store(LARGE_SIZES, 48 * MIB);
+  const { write, limit, logged, call, owner } = await store(LARGE_SIZES, 48 * MIB);
+  const troubles = () => troublesOf(owner.world!.clock).map(({ name, cause }) => `${name}: ${cause}`);
   await limit(8 * MIB, "allkeys-lru");
   assertEquals(logged(/too small for maxmemory/), []);
   await limit(100 * MIB, "allkeys-lru");
-  assertMatch(logged(/too small for maxmemory/).join(), /keys are evicted/);
+  assertEquals(logged(/too small for maxmemory/).length, 1);
+  assertMatch(troubles().join(), /^small-disk: .*keys are evicted$/);
   for (let round = 0; round < 80; round++) assertEquals(await write(keysOfRound(round, Infinity)), []);
   assertEquals(await call("EXISTS key0"), "0");
   const newest = Array.from({ length: 50 }, (_, i) => `key${399 - i}`);
   assertEquals(await call(`EXISTS ${newest.join(" ")}`), "50");
   assertEquals(logged(/disk is nearly full/).length, 1);
+});
+
+Deno.test("disk usage: a disk is too small for maxmemory only for as long as others take its space", async () => {
+  const { limit, owner, pass } = await store(LARGE_SIZES, 1000 * MIB);
+  const troubles = () => troublesOf(owner.world!.clock).map(({ name }) => name);
+  await limit(100 * MIB, "allkeys-lru");
+  assertEquals(troubles(), []);
+  for (const [freeBytes, expected] of [[48 * MIB, ["small-disk"]], [1000 * MIB, []]] as const) {
+    owner.disk!.full(freeBytes);
+    await pass(3000);
+    assertEquals(troubles(), [...expected]);
+  }
 });
 
 Deno.test("disk usage: a cache keeps its keys if evicting all of them would leave the disk full", async () => {

@@ -14,6 +14,8 @@ import { SimEnsemble } from "../../sim/world/ensemble.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { SimProcess } from "../../sim/world/scheduler.ts";
 import { World } from "../client/world.ts";
+import { LEVEL } from "../../../core/ring/features.ts";
+import { troublesOf } from "../../../core/platform/troubles.ts";
 
 const CONFIG = { ...defaultConfig(), msn: 13 };
 const KEYS = Array.from({ length: 20 }, (_, i) => `key${i}`);
@@ -50,6 +52,10 @@ class Site extends World {
     return { world, coordinator, config: CONFIG, address: `${name}:1` };
   }
 
+  troublesAt(name: string): string[] {
+    return troublesOf(this.#machines.get(name)!.world.clock).map(({ name, cause }) => `${name}: ${cause}`);
+  }
+
   async startMaster(name: string): Promise<Master> {
     const master = new Master(this.#optionsOf(name));
     await this.run(master.start());
@@ -58,8 +64,8 @@ class Site extends World {
   }
 
   /** Starts a node as `kv data` does, and gives it time to become ready. */
-  async startNode(name: string): Promise<DataNode> {
-    const options = this.#optionsOf(name);
+  async startNode(name: string, level = LEVEL): Promise<DataNode> {
+    const options = { ...this.#optionsOf(name), level };
     using directories = await Directories.check(options.world, CONFIG, ["data"]);
     await this.run(directories.join(options.coordinator, "wait"));
     const node = new DataNode({ ...options, directory: "data", role: "data" });
@@ -121,4 +127,15 @@ Deno.test("displaced: a node is refused by a cluster that shares no address with
   const { message } = await assertRejects(() => site.startNode("a"), KvError, "belongs to cluster");
   assert(message.includes("do not empty it"), message);
   assert(message.includes("kv admin accept-ring"), message);
+});
+
+Deno.test("displaced: the master's refusal of a node is a trouble until a node joins at that address", async () => {
+  const site = await afterTheLoss();
+  await site.startMaster("elsewhere");
+  await site.startNode("e");
+  const old = await site.startNode("old", 1);
+  assertMatch(String(await site.run(old.stopped)), /does not add this node/);
+  assertMatch(site.troublesAt("elsewhere").join(), /^refused-node: old:1: the cluster has feature level/);
+  await site.startNode("old");
+  assertEquals(site.troublesAt("elsewhere"), []);
 });

@@ -1,5 +1,6 @@
 /** maxmemory on a simulated cluster. */
 
+import { createClient } from "../../../core/client/client.ts";
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { sha1Hex } from "../../../core/platform/sha1.ts";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
@@ -269,6 +270,17 @@ Deno.test("eviction: after a restart a lock stays, and values that look like one
   await stage.pass(10_000);
   await limit(1);
   assertEquals(await call("EXISTS lock; EXISTS token session overwritten unmarked"), "1; 0");
+  assertMatch(await call("SET a 1"), /^OOM/);
+});
+
+Deno.test("eviction: locks of one name are spared in each of their databases", async () => {
+  const { client, run, call, limit } = await cache(1, "allkeys-lru");
+  const inDatabase = (db: number) => client.attach((options) => createClient({ ...options, db }));
+  for (const db of [0, 1, 2]) await run(inDatabase(db).lock("lock", { ttlMs: 600_000 }));
+  await run(inDatabase(3).put("lock", "plain", { ttlMs: 600_000 }));
+  await limit(1);
+  const found = await run(Promise.all([0, 1, 2, 3].map((db) => client.databases.describe(db, "lock"))));
+  assertEquals(found.map((each) => each !== undefined), [true, true, true, false]);
   assertMatch(await call("SET a 1"), /^OOM/);
 });
 

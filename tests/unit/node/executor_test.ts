@@ -45,6 +45,10 @@ class Answering {
     else this.waiting.push(answer);
   }
 
+  session(): Promise<never> {
+    return Promise.reject(new Error("these tests open no sessions"));
+  }
+
   transact(): Promise<never> {
     return Promise.reject(new Error("these tests send no transactions"));
   }
@@ -290,6 +294,7 @@ Deno.test("operate: a request's timeout counts from the arrival of its message",
     read: (_command: unknown, _key: Uint8Array, reader: Reader) => note(reader),
     write: () => {},
     transact: () => Promise.reject(new Error("not sent")),
+    session: () => Promise.reject(new Error("not sent")),
   };
   const clock = new TestClock();
   clock.advance(100);
@@ -304,6 +309,7 @@ Deno.test("operate: few gets may wait for unserved slots, so that gets of other 
     read: (_command: unknown, _key: Uint8Array, _reader: Reader, waits = true) => void mayWait.push(waits),
     write: () => {},
     transact: () => Promise.reject(new Error("not sent")),
+    session: () => Promise.reject(new Error("not sent")),
   };
   const stream = new OperateStream(operations, new TestClock(), new Sent());
   stream.message(gets(100));
@@ -332,6 +338,7 @@ async function operationsOf(clock: TestClock, read = (): ReturnType<SlotOwner["r
     { of: () => undefined, run: () => {} },
     new Uncommitted(1 << 20),
     { newAge: () => 1, holdsBack: () => false },
+    { run: () => Promise.reject(new Error("the test has no sessions")) },
     { keyBytesMax: 10, valueBytesMax: 10, msn: 13, hash: "fnv1a32" },
     clock,
   );
@@ -454,7 +461,7 @@ Deno.test("executor: an unknown request of a newer client is refused, and not ex
     ...{ clientId: new Uint8Array(0), lowestUnfinished: 0 },
     operations: [
       messageWith(Operation, { id: 1, key }),
-      messageWith(Operation, { id: 2, kind: 9 as OperationKind, key, value }),
+      messageWith(Operation, { id: 2, kind: 99 as OperationKind, key, value }),
       messageWith(Operation, { id: 3, kind: OperationKind.PUT, key, value, condition: {} }),
     ],
   });

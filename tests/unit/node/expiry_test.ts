@@ -1,6 +1,7 @@
 /** Expiry keeps up with writers, and expired data neither has writes refused nor live keys evicted. */
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { Space } from "../../../core/keyspace/rows.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import type { Machine } from "../../sim/machine.ts";
 import { world } from "../router/world.ts";
@@ -101,7 +102,7 @@ for (const how of ["a put", "a transaction", "a large command"]) {
     await stage.pass(2000);
     await call("PEXPIRE list 3000");
     for (const { storage: { memory } } of nodes) {
-      Object.assign(memory, { bytesMax: memory.usedBytes - 50_000 });
+      Object.assign(memory, { bytesMax: memory.usedBytes - 6_000 });
     }
     const write = async () => {
       if (how === "a put") await run(client.put("key", "1"));
@@ -115,6 +116,18 @@ for (const how of ["a put", "a transaction", "a large command"]) {
     await write();
   });
 }
+
+Deno.test("expiry: the pages of an expired collection go when a native read finds it first", async () => {
+  const { call, client, nodes, run, stage } = await expiring({ msn: 1 });
+  stopPeriodicPasses(nodes);
+  const pages = () => nodes.reduce((sum, { storage }) => sum + storage.slot(0).rowsIn(Space.Pages), 0);
+  await call(`RPUSH list ${Array(100).fill(VALUE).join(" ")}`);
+  await call("PEXPIRE list 1000");
+  await stage.pass(2000);
+  assert(pages() > 0);
+  assertEquals(await run(client.get("list")), undefined);
+  await stage.until("the pages are gone", () => pages() === 0, 10_000);
+});
 
 for (const policy of ["noeviction", "allkeys-lru"]) {
   Deno.test(`expiry: a sweep ends although further fields expire during each commit (${policy})`, async () => {

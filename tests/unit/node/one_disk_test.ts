@@ -139,6 +139,29 @@ Deno.test("old disk: an empty replacement makes no majority, even after a furthe
   assertEquals(await three.valueOf("early"), "1");
 });
 
+for (
+  const [when, waitMs] of [["at once", 0], ["after the lost nodes were given up", 2 * healAfterMs]] as const
+) {
+  Deno.test(`old disk: two empty replacements that come ${when} make no majority`, async () => {
+    const three = await ThreeReplicas.start(DEFAULTS);
+    const [a, b, c] = three.nodes;
+    const oldDisk = a.disk!.copy();
+    await three.stage.put("early", "2");
+    for (const node of [b, c]) three.stage.cluster.lose(node);
+    await three.inSync(1);
+    await three.stage.pass(waitMs);
+    a.kill("process");
+    a.disk!.putBack(oldDisk);
+    three.stage.cluster.reduced(a);
+    for (const node of [b, c, a]) node.start();
+    await three.stage.pass(2 * healAfterMs);
+    assertEquals(three.owner?.name, undefined);
+    assertMatch(await three.problems(), /waits for most replicas.*kv admin force-owner 0/);
+    await three.force(a);
+    await three.stage.put("k", "1");
+  });
+}
+
 Deno.test("old disk: two of three serve, although only one was in sync", async () => {
   const three = await ThreeReplicas.start(DEFAULTS);
   const [a, b, c] = three.nodes;

@@ -80,6 +80,8 @@ for (const msn of [1, 13]) {
     assertEquals([state, problems.length], ["degraded", 1]);
     assertMatch(problems[0]!.what, new RegExp(`${owner.program!.address} has stepped aside for a full disk`));
     await rests(12_000);
+    await stage.pass(20_000);
+    assertEquals((await health()).problems.length, 1, "its refusals are no second problem");
     owner.disk!.full(undefined);
     await stage.until("it is back", () => unfit().length === 0 && isInSync(owner), 30_000);
     await stage.pass(2000);

@@ -129,7 +129,8 @@ for (const [how, calmMs] of [["process", 2000], ["power", 60_000]] as const) {
 }
 
 Deno.test("starvation: a survivor that stalls during a failover stays in sync", async () => {
-  const { cluster, observe, allWrite } = await underWrites();
+  // With the default, the set would not shrink further in any case.
+  const { cluster, observe, allWrite } = await underWrites({ minInSync: 1 });
   cluster.nodes[0]!.kill("process");
   cluster.nodes[1]!.process!.heldUntilMs = cluster.scheduler.nowMs + 2000;
   assertEquals((await observe(4000)).leastInSync, 2);

@@ -13,6 +13,7 @@ const RUNTIME = 64;
 function crowd(descriptors: Descriptors, kind: PortKind): Set<number> {
   const open = new Set<number>();
   for (let number = 0; descriptors.admit(kind, () => open.delete(number)) !== undefined; number++) {
+    assert(number < LIMIT, "the port admits more connections than there are descriptors");
     open.add(number);
   }
   return open;

@@ -2,6 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { BusySlot } from "./busy_slot.ts";
+import { troublesOf } from "../../../core/platform/troubles.ts";
 
 async function joining(config: Parameters<typeof BusySlot.filled>[0] = {}): Promise<BusySlot> {
   const slot = await BusySlot.filled(config);
@@ -98,7 +99,11 @@ Deno.test("catch-up: nothing is kept for an absent follower once a snapshot is c
 
 Deno.test("catch-up: beyond the spool's budget, shorter snapshots follow", async () => {
   const slot = await joining({ spoolBytesMax: 400_000 });
+  const troubles = () => troublesOf(slot.owner.world!.clock).map(({ name }) => name);
+  await slot.stage.until("the owner reports it", () => troubles().includes("spool-overrun"));
   assert(await joined(slot) > 1);
+  await slot.stage.pass(2000);
+  assertEquals(troubles(), []);
 });
 
 Deno.test("catch-up: an owner whose disk is nearly full spools in memory", async () => {

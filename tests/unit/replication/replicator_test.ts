@@ -1,6 +1,6 @@
 /** Which members an owner proposes to remove, and that it does not blame followers for its own pauses. */
 
-import { assert, assertEquals, fail } from "@std/assert";
+import { assert, assertEquals, assertMatch, fail } from "@std/assert";
 import { RingKeeper } from "../../../core/cluster/rings.ts";
 import { NodeSlots } from "../../../core/node/slots.ts";
 import { MasterCalls } from "../../../core/node/membership.ts";
@@ -27,6 +27,8 @@ import { SimProcess } from "../../sim/world/scheduler.ts";
 import { MSN, ringOf, World } from "../client/world.ts";
 import { TestClock } from "../fixtures/clock.ts";
 import { openOn } from "../storage/world.ts";
+import { TROUBLE_TYPES } from "../../../core/platform/trouble_types.ts";
+import { troublesOf } from "../../../core/platform/troubles.ts";
 
 const OWNER = { ref: { id: "d1", incarnation: 1 }, address: "d1:1", label: 0, leaving: false };
 const MASTER = "m1:1";
@@ -207,7 +209,7 @@ Deno.test("a slot with more to send than the follower accepts does not starve th
   assertEquals(asked, []);
 });
 
-Deno.test("a replica that does not fit on the follower's disk is retried with backoff, and logged once", async () => {
+Deno.test("a replica that does not fit on the follower's disk is retried with backoff, and is a trouble meanwhile", async () => {
   const { standbys, ...first } = ringOf(1, [OWNER], () => OWNER);
   const { world, copies, disk, offer } = await cluster({ ...first, standbys, writer: MASTER }, unwilling);
   await world.run(new Promise<void>((done) => put(copies, 0, 4000, done)));
@@ -222,9 +224,14 @@ Deno.test("a replica that does not fit on the follower's disk is retried with ba
   const { length } = sentAtMs;
   assert(length > 8 && length < 16, `it was sent ${length} times`);
   const told = world.logged.filter((line) => line.startsWith("warn"));
-  assertEquals(told, ["warn a follower refused a slot"]);
+  assertEquals(told, [`warn ${TROUBLE_TYPES["refused-slot"].what}`]);
+  const troubles = () =>
+    troublesOf(copies.engine.options.clock).map(({ name, cause }) => `${name}: ${cause}`);
+  assertMatch(troubles().join("\n"), /^refused-slot: \S+ says: .*disk.*$/);
   disk.faults.capacityBytes = Infinity;
   await world.runUntil(() => copies.view(0).owner!.effectiveIsr.length === 2);
+  await world.runMs(2000);
+  assertEquals(troubles(), []);
 });
 
 Deno.test("a slot is copied once, however much is written to others meanwhile", async () => {

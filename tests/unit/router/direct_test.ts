@@ -68,6 +68,28 @@ Deno.test("a MULTI of reads and a WATCH complete at once", async () => {
   assertEquals(positions, [owner.committedLsn, owner.committedLsn]);
 });
 
+Deno.test("a SCAN takes types and TTLs from the index, and lists no key that has expired", async () => {
+  const { send, call, run, owner, node, login } = await atOwner();
+  await call("rpush own-list a; pexpire own-list 1000000; hset own-hash f 1; sadd set a");
+  const engine = node.program!.storage;
+  const readRow = engine.readRow.bind(engine);
+  let reads = 0;
+  engine.readRow = (...what) => {
+    reads++;
+    return readRow(...what);
+  };
+  const sorted = (text = "") => text.split(" ").sort().join(" ");
+  assertEquals(sorted(send("scan 0 count 99").atOnce), "0 k own-hash own-list set");
+  assertEquals(send("scan 0 count 99 match own* type list").atOnce, "0 own-list");
+  assertEquals((await login(ONLY_OWN)).send("scan 0 count 99 type hash").atOnce, "0 own-hash");
+  assertEquals(reads, 0);
+  const row = { type: RowType.String, value: bytesFromBinary("old"), expiresAtMs: 1 };
+  const lsn = owner.appender.appendEffects(() => [{ space: 0, key: "k", row, expired: false }], false);
+  await run(new Promise<void>((done, failed) => owner.appender.whenCommitted(lsn, { done, failed })));
+  const reply = send("scan 0 count 99");
+  assertEquals([reply.atOnce, sorted(await run(reply))], [undefined, "0 own-hash own-list set"]);
+});
+
 Deno.test("a read of a delegated key sees the holder's write", async () => {
   const { send, run, call, stage } = await atOwner({ msn: 13 });
   const { cluster } = stage;

@@ -362,6 +362,8 @@ Deno.test("proto: batches come back as they were, defaults included", () => {
     timeLeftMs: 2 ** 30,
     ttlMs: 2 ** 42,
     isLock: true,
+    db: 300,
+    session: new Uint8Array(16).fill(7),
   };
   const get: Operation = {
     ...put,

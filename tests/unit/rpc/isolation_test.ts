@@ -16,6 +16,27 @@ async function deno(...args: string[]): Promise<string> {
   return new TextDecoder().decode(stdout);
 }
 
+interface Module {
+  readonly specifier: string;
+  readonly dependencies?: { readonly code?: { specifier: string }; readonly isDynamic?: boolean }[];
+}
+
+/** The modules whose code these import, directly or not. The first must lead to the others, if only dynamically. */
+async function importsOf(
+  roots: readonly string[],
+  { isStaticOnly }: { isStaticOnly: boolean },
+): Promise<string[]> {
+  const { modules } = JSON.parse(await deno("info", "--json", roots[0]!)) as { modules: Module[] };
+  const reached = new Set(roots);
+  for (const url of reached) {
+    const { dependencies = [] } = modules.find(({ specifier }) => specifier === url) ?? {};
+    for (const { code, isDynamic } of dependencies) {
+      if (code !== undefined && !(isStaticOnly && isDynamic)) reached.add(code.specifier);
+    }
+  }
+  return [...reached].map((url) => url.replace(ROOT.href, ""));
+}
+
 /** Prints the names of all shared things that differ after the package was imported and used. */
 const APPLICATION = `
   import http2 from "node:http2"; import net from "node:net"; import tls from "node:tls";
@@ -56,14 +77,7 @@ Deno.test("isolation: importing and using the package changes nothing global", (
   }));
 
 Deno.test("isolation: the package imports no server code", async () => {
-  type Module = { specifier: string; dependencies?: { code?: { specifier: string } }[] };
-  const { modules } = JSON.parse(await deno("info", "--json", PACKAGE)) as { modules: Module[] };
-  const reached = new Set([PACKAGE]);
-  for (const url of reached) {
-    const { dependencies = [] } = modules.find(({ specifier }) => specifier === url) ?? {};
-    for (const { code } of dependencies) if (code !== undefined) reached.add(code.specifier);
-  }
-  const paths = [...reached].map((url) => url.replace(ROOT.href, ""));
+  const paths = await importsOf([PACKAGE], { isStaticOnly: false });
   assert(paths.includes("core/rpc/channel.ts"));
   const isServerCode = (path: string) =>
     /^commands\/|^core\/(?!client|platform|ring|rpc|tls)|^proto\/gen\/.*(cluster|health)/.test(path) ||
@@ -96,4 +110,17 @@ Deno.test("token: surrounding whitespace is stripped, and an error never shows t
     const { code, stack } = assertThrows(() => sent(token), KvError);
     assertEquals([code, stack!.includes("s3cret")], ["invalid", false]);
   }
+});
+
+Deno.test("isolation: a short command imports none of Node's modules, which take longer to load than it runs", async () => {
+  const roots = [
+    "commands/program.ts",
+    "commands/get.ts",
+    "commands/keys.ts",
+    "core/client/open.ts",
+    "core/rpc/cli_transport.ts",
+  ];
+  const paths = await importsOf(roots.map((path) => new URL(path, ROOT).href), { isStaticOnly: true });
+  assert(paths.includes("core/client/dispatcher.ts"));
+  assertEquals(paths.filter((path) => path.startsWith("node:")), []);
 });

@@ -4,6 +4,7 @@ import { ExpiryTimes } from "../../../core/storage/entries/expiry_times.ts";
 import { KeyArena } from "../../../core/storage/entries/key_arena.ts";
 import { KeyIndex, Places, SCAN_END } from "../../../core/storage/entries/key_index.ts";
 import { CHUNK_ROWS } from "../../../core/storage/entries/row_numbers.ts";
+import { sortRows } from "../../../core/storage/entries/key_sort.ts";
 import { PackedKey, packedKey } from "../../../core/storage/packed_key.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 
@@ -157,6 +158,102 @@ Deno.test("places: deleted rows give their memory back, and stay readable as fre
   assertEquals([places.end, places.isOf(keys.length - 1, 0)], [2 * CHUNK_ROWS, false]);
   add(index, keysOf("new", 3 * CHUNK_ROWS));
   assertEquals([places.end, places.rowsWhere(() => true).length], [index.size, index.size]);
+});
+
+/** Keys with all that the index knows of them, which follows from each key's number. */
+class Population {
+  readonly places = new Places();
+  readonly rows = new Map<number, number>();
+  #made = 0;
+
+  constructor(readonly keyOf: (n: number) => string) {}
+
+  add(count: number): void {
+    for (const end = this.#made + count; this.#made < end; this.#made++) {
+      const row = this.places.add(packedKey(this.keyOf(this.#made)), this.#made % 13);
+      this.rows.set(this.#made, row);
+      this.write(this.#made, row);
+    }
+  }
+
+  write(n: number, row: number): void {
+    this.places.set(row, n, n % 3 === 0 ? 0 : n, n % 7, 2 * n, n % 1000, n);
+    this.places.setTag(row, n % 500);
+    this.places.uses.assign(row, { idleMs: 20 * (n % 100), frequency: n % 200 });
+  }
+
+  /** Deletes the keys that `leaves` chooses, in a random order. */
+  thin(random: SeededRandom, leaves: (n: number) => boolean): void {
+    const leaving = [...this.rows.keys()].filter(leaves);
+    while (leaving.length > 0) {
+      const at = random.below(leaving.length);
+      const n = leaving[at]!;
+      leaving[at] = leaving.at(-1)!;
+      leaving.pop();
+      this.places.release(this.rows.get(n)!);
+      this.rows.delete(n);
+    }
+  }
+
+  assertIntact(): void {
+    const { places } = this;
+    for (const [n, row] of this.rows) {
+      const place = [places.file(row), places.offset(row), places.valueBytes(row), places.checksum(row)];
+      const { idleMs, frequency } = places.uses.of(row);
+      assertEquals(
+        [places.key(row), places.slot(row), places.tag(row), places.version(row), place, idleMs, frequency]
+          .join(),
+        [this.keyOf(n), n % 13, n % 500, n, n % 7, 2 * n, n % 1000, n, 20 * (n % 100), n % 200].join(),
+      );
+    }
+    const rowsOf = (entries: Iterable<[number, number]>) =>
+      Uint32Array.from(entries, ([, row]) => row).sort().join();
+    assertEquals(places.rowsWhere(() => true).join(), rowsOf(this.rows));
+    const expiring = this.rows.entries().filter(([n]) => n % 3 !== 0);
+    assertEquals(places.expiries.due(0, places.end, Infinity).rows.join(), rowsOf(expiring));
+  }
+}
+
+/** What stays whatever the number of keys: the chunk that is being filled, and a slab for each of a few sizes of keys. */
+const KEPT_BYTES = 40 * CHUNK_ROWS + (3 << 16);
+
+Deno.test("places: scattered survivors keep their data, and little more memory than they need", () => {
+  const random = new SeededRandom(1);
+  const population = new Population((n) => `${n}:`.padEnd(60, "k"));
+  const { places } = population;
+  for (const [added, leavingShare] of [[8 * CHUNK_ROWS, 0.99], [2 * CHUNK_ROWS, 0.7], [100, 0.5]] as const) {
+    population.add(added);
+    population.thin(random, () => random.below(100) < 100 * leavingShare);
+    population.assertIntact();
+    assert(places.fragmentedBytes <= places.liveBytes + KEPT_BYTES, `${places.fragmentedBytes} bytes stay`);
+    for (const [n, row] of population.rows) population.write(n, row);
+  }
+});
+
+Deno.test("places: long keys give their slabs back, although the short keys between them stay", () => {
+  const isLong = (n: number) => n % 20 === 0;
+  const population = new Population((n) => `${n}:`.padEnd(isLong(n) ? 4000 : 8, "k"));
+  population.add(3 * CHUNK_ROWS);
+  population.thin(new SeededRandom(1), (n) => isLong(n) && n % 300 !== 0);
+  population.assertIntact();
+  assert(population.places.fragmentedBytes < 1 << 20, `${population.places.fragmentedBytes} bytes stay`);
+});
+
+Deno.test("places: a sort orders the keys that stay, while deletes move them", () => {
+  const random = new SeededRandom(1);
+  const population = new Population((n) => `${n * 7919 % 10_007}:`.padEnd(200, "k"));
+  population.add(5000);
+  const { places } = population;
+  const staying = population.rows.entries().filter(([n]) => n % 10 === 0).map(([, row]) => row);
+  const rows = Uint32Array.from(staying);
+  const steps = sortRows(places, rows);
+  steps.next();
+  population.thin(random, (n) => n % 10 !== 0);
+  population.add(5000);
+  let step = steps.next();
+  while (!step.done) step = steps.next();
+  const keys = Array.from(step.value, (index) => places.key(rows[index]!));
+  assertEquals(keys, keys.toSorted());
 });
 
 Deno.test("expiry times: a search reads only the blocks that have a due row, and misses none", () => {

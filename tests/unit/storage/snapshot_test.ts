@@ -83,6 +83,18 @@ Deno.test("snapshot: a part that becomes corrupt in the spool file marks the slo
   await engine.close();
 });
 
+Deno.test("snapshot: has every entry of its slot, and none of another", async () => {
+  const engine = await openOn(newDisk());
+  const keys = [..."abcdefghijkl"];
+  await written(engine, () => keys.forEach((key) => put(engine, 1, key, key)));
+  await written(engine, () => put(engine, 2, "z", "z"));
+  const { records } = engine.outgoingSnapshot(1, 0);
+  const entries = records.map((record) => record.slice()).filter((record) => record[8] === PUT);
+  const sent = [...entries.map((record) => textOf(record.subarray(DATA_HEAD_BYTES)))];
+  assertEquals(sent.sort(), keys.map((key) => key + key));
+  await engine.close();
+});
+
 Deno.test("snapshot: omits keys deleted meanwhile, even if another slot has reused their row", async () => {
   const engine = await openOn(newDisk());
   await written(engine, () => ["a", "b", "c"].forEach((key) => put(engine, 1, key, key)));

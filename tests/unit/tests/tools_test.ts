@@ -160,6 +160,7 @@ Deno.test("scripts/kv: a library that cannot be fetched gives exit code 6, not t
       NO_PROXY: "",
       no_proxy: "",
       DENO_DIR: directory,
+      STATE_DIRECTORY: directory,
       KV_DENO: Deno.execPath(),
     };
     const { code, out, err } = await run("kv", ["master", "--addr", "127.0.0.1:", "--zk", address], env);

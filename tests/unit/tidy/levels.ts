@@ -21,8 +21,8 @@ export const LEVELS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["peers"],
     ["server"],
     ["redis"],
-    ["monitor"],
-    [LOOSE, "ca", "conf", "zookeeper"],
+    ["monitor", "zookeeper"],
+    [LOOSE, "ca", "conf"],
   ],
   "core/keyspace": [
     ["native"],

@@ -244,6 +244,8 @@ const WORLDLY = [
   "core/remote/replicaof/system.ts",
   "core/remote/socket.ts",
 ];
+/** The clocks and timers of the runtime. `core/host` may use the rest of the real world, but not these. */
+const TIME = /\b(Date|performance\.now|setTimeout|setInterval|setImmediate|AbortSignal)\b/;
 /** The simulation runs this code, which has real ports close at hand. It gets them from its caller. */
 const NEAR_REAL_PORTS = ["core/remote/replicaof/", "core/server/"];
 const REAL_PORTS = new Set([
@@ -329,6 +331,11 @@ function ownLines(outer: Source["functions"][number], functions: Source["functio
 }
 
 export function uncontrolledWorld({ path, world, imports }: Source): string[] {
+  if (path.startsWith("core/host/")) {
+    return world.filter(({ what }) => TIME.test(what)).map((each) =>
+      `${at(path, each)} goes past the clock's port`
+    );
+  }
   if (!path.startsWith("core/") || WORLDLY.some((prefix) => path.startsWith(prefix))) return [];
   const isReal = (specifier: string) =>
     specifier.startsWith("node:")

@@ -30,7 +30,7 @@ export interface Source {
 }
 
 const WORLD_OBJECTS = new Set(["Deno", "process", "performance", "crypto", "globalThis"]);
-const WORLD_MEMBERS = new Set(["Date.now", "Math.random"]);
+const WORLD_MEMBERS = new Set(["Date.now", "Math.random", "AbortSignal.timeout"]);
 const WORLD_FUNCTIONS = new Set(["setTimeout", "setInterval", "setImmediate", "fetch"]);
 
 /** Parses `text`; works in tests only, because it borrows the linter's parser. */

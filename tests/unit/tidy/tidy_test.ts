@@ -204,6 +204,11 @@ Deno.test("tidy: logic reaches the outside world only through the ports", () => 
     assertEquals(uncontrolledWorld(sourceOf("core/storage/a.ts", fine)), []);
   }
   assertEquals(uncontrolledWorld(sourceOf("core/platform/a.ts", ways.join("\n"))), []);
+  const inHost = (text: string) => uncontrolledWorld(sourceOf("core/host/a.ts", text)).length;
+  for (const way of ["Date.now();", "performance.now();", "setTimeout(f, 1);", "AbortSignal.timeout(1);"]) {
+    assertEquals(inHost(way), 1, way);
+  }
+  assertEquals(inHost('Deno.readFile("a"); systemClock.after(1, f);'), 0);
   const realClock = 'import { systemClock } from "../../platform/system.ts";';
   assertEquals(uncontrolledWorld(sourceOf("core/remote/replicaof/a.ts", realClock)).length, 1);
 });

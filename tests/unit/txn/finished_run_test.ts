@@ -8,6 +8,7 @@ import { SlicedRun } from "../../../core/txn/execution/sliced_run.ts";
 import { FinishedRun } from "../../../core/txn/staged/finished_run.ts";
 import { Queries } from "../../../core/txn/staged/queries.ts";
 import { WorkerPool } from "../../../core/txn/worker/pool.ts";
+import { NARROW_PIECE_BYTES } from "../keyspace/memory.ts";
 import { world } from "../router/world.ts";
 import { intercept, observe } from "./spies.ts";
 
@@ -34,8 +35,8 @@ Deno.test("finished run: a bulk change that outgrows a record is staged without 
   for (const msn of [1, 13]) {
     using w = await finishedWorld({ msn, largeRows: 16_384 });
     const members = Array.from({ length: 9000 }, (_, n) => `${n}`.padEnd(450, "."));
-    for (let from = 0; from < members.length; from += 1500) {
-      await w.call(`SADD set ${members.slice(from, from + 1500).join(" ")}`);
+    for (let from = 0; from < members.length; from += 300) {
+      await w.call(`SADD set ${members.slice(from, from + 300).join(" ")}`);
     }
     assertEquals(w.counts, { workers: 0, staged: 0 });
     const more = members.map((member) => `+${member}`);
@@ -49,7 +50,7 @@ Deno.test("finished run: a bulk change that outgrows a record is staged without 
 });
 
 Deno.test("finished run: a change that would outgrow a run goes to a worker before it is made", async () => {
-  using w = await finishedWorld({ largeRows: 4096 });
+  using w = await finishedWorld({ largeRows: 4096, pieceBytes: NARROW_PIECE_BYTES });
   let writtenRows = 0;
   using _ = observe(FinishedRun, "of", (_, [, run]) => writtenRows += run.rows.overlay.size);
   const pairs = Array.from({ length: 9000 }, (_, n) => `${n} ${`${n}`.padEnd(1000, ".")}`);

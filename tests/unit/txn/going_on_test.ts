@@ -8,10 +8,13 @@ import { Turns } from "../../../core/txn/execution/slices.ts";
 import { SlicedRun } from "../../../core/txn/execution/sliced_run.ts";
 import { FinishedRun } from "../../../core/txn/staged/finished_run.ts";
 import { WorkerPool } from "../../../core/txn/worker/pool.ts";
+import { NARROW_PIECE_BYTES } from "../keyspace/memory.ts";
 import { world } from "../router/world.ts";
 import { intercept, observe } from "./spies.ts";
 
 const FUEL_MAX = 3 * UNIT_FUEL_MAX;
+/** With this, an element of 600 bytes has a page of its own. */
+const PAGE_PER_ELEMENT = { pieceBytes: NARROW_PIECE_BYTES };
 
 /** Gives a getter a fixed value for all instances, until the result is disposed of. */
 function fixed<T extends object>(prototype: T, name: keyof T, value: unknown): Disposable {
@@ -34,7 +37,7 @@ async function countingWorld(config: Parameters<typeof world>[0] = {}) {
 
 /** A world with the list `queue`, a search of which costs about this much fuel on the event loop. */
 async function costlyWorld(fuel: number) {
-  const w = await countingWorld();
+  const w = await countingWorld(PAGE_PER_ELEMENT);
   const pages = 2000;
   await w.push("queue", Array.from({ length: pages }, (_, i) => `${i}`.padEnd(600, ".")));
   w.spies.use(intercept(RunFuel.prototype, "endStep", (endStep, run) => {
@@ -72,7 +75,7 @@ Deno.test("going on: a unit that is abandoned after much work takes locks for it
 });
 
 Deno.test("going on: a command that changes more rows than a record holds is staged without a worker", async () => {
-  using w = await countingWorld();
+  using w = await countingWorld(PAGE_PER_ELEMENT);
   const elements = Array.from({ length: RECORD_ROWS_MAX + 100 }, (_, i) => `${i}`.padEnd(600, "."));
   for (let at = 0; at < elements.length; at += 2000) await w.push("list", elements.slice(at, at + 2000));
   assertEquals(await w.call("copy list copy"), "1");

@@ -73,13 +73,20 @@ function beforeValidations(times: number, act: () => Promise<unknown>): Disposab
   );
 }
 
-for (const copies of [3, 2]) {
-  // The second copy is at the standby.
-  const source = copies === 2 ? "fetched" : "from a replica";
+/** The second copy is at the standby, so rows are fetched. Only under leases may they go without a validation. */
+const FETCHED_UNDER_LEASES = { copies: 2, reads: "leased" } as const;
+const SOURCES = {
+  "from a replica": { copies: 3, reads: "confirmed" },
+  "fetched": { copies: 2, reads: "confirmed" },
+  "fetched under leases": FETCHED_UNDER_LEASES,
+} as const;
+
+for (const [source, config] of Object.entries(SOURCES)) {
+  const { copies, reads } = config;
 
   Deno.test(`peeks, ${source}: reads of many keys take no record, and at most two rounds`, async () => {
     await resetScripting();
-    const { load, costOf } = await peekWorld({ copies });
+    const { load, costOf } = await peekWorld(config);
     const all = (prefix: string) => named(prefix, 16).join(" ");
     await load(
       ...KEYS.flatMap((key, i) => [
@@ -114,7 +121,7 @@ for (const copies of [3, 2]) {
       const { replies, records, batches, validations, runs } = await costOf(...texts);
       assertEquals(
         [replies.join(" "), records, batches, validations],
-        [expected, 0, 1, 1],
+        [expected, 0, 1, reads === "leased" ? 0 : 1],
         texts[0],
       );
       assert(runs <= (copies === 2 ? 1 : 2), `${texts[0]}: ${runs} runs`);
@@ -124,7 +131,7 @@ for (const copies of [3, 2]) {
   });
 
   Deno.test(`peeks, ${source}: a changed key is read again, and a hot one alone is borrowed`, async () => {
-    const { own, far, send, costOf } = await peekWorld({ copies });
+    const { own, far, send, costOf } = await peekWorld(config);
     const read = `MGET ${far} ${own} ${KEYS.join(" ")}`;
     // A local key that changes during the preload makes a validation necessary.
     using _preloads = intercept(
@@ -140,7 +147,7 @@ for (const copies of [3, 2]) {
   });
 
   Deno.test(`peeks, ${source}: uses are counted, and told, by the key's owner`, async () => {
-    const { own, far, load, stage, call, pipeline } = await peekWorld({ copies });
+    const { own, far, load, stage, call, pipeline } = await peekWorld(config);
     const idleSeconds = async () => Number((await pipeline([`GET ${own}`, `OBJECT IDLETIME ${far}`]))[1]);
     await load(`SET ${far} 1`);
     await stage.pass(4000);
@@ -151,7 +158,7 @@ for (const copies of [3, 2]) {
   });
 
   Deno.test(`peeks, ${source}: a node that does not reply is waited for once, and used again later`, async () => {
-    const { own, far, load, costOf, stage } = await peekWorld({ copies });
+    const { own, far, load, costOf, stage } = await peekWorld(config);
     const read = `MGET ${own} ${far}`;
     await load(`SET ${far} 1`);
     {
@@ -172,7 +179,7 @@ for (const copies of [3, 2]) {
   });
 
   Deno.test(`peeks, ${source}: a delegated key is recalled, not borrowed`, async () => {
-    const { own, near, far, call, costOf, stage } = await peekWorld({ copies });
+    const { own, near, far, call, costOf, stage } = await peekWorld(config);
     for (const key of [near, far]) {
       let isRecalled = false;
       using _recalls = observe(Grantor.prototype, "recall", () => isRecalled = true);
@@ -186,8 +193,10 @@ for (const copies of [3, 2]) {
     }
   });
 
+  if (reads === "leased") continue;
+
   Deno.test(`peeks, ${source}: a slot that is not confirmed is not read`, async () => {
-    const { own, near, far, nearSlot, farSlot, send, stage } = await peekWorld({ copies });
+    const { own, near, far, nearSlot, farSlot, send, stage } = await peekWorld(config);
     const replies: string[] = [];
     using _ = intercept(SlotOwner.prototype, "confirmedBy", (proceed, owner) => {
       if (![nearSlot, farSlot].includes(owner.slot)) proceed();
@@ -200,7 +209,7 @@ for (const copies of [3, 2]) {
   });
 
   Deno.test(`peeks, ${source}: confirmed reads are confirmed for each slot`, async () => {
-    const { own, near, far, nearSlot, farSlot, costOf } = await peekWorld({ copies, reads: "confirmed" });
+    const { own, near, far, nearSlot, farSlot, costOf } = await peekWorld(config);
     const slots = new Set();
     using _ = observe(SlotOwner.prototype, "confirm", ({ slot }) => slots.add(slot));
     assertEquals((await costOf(`MGET ${own} ${near} ${far}`)).records, 0);
@@ -256,7 +265,7 @@ Deno.test("peeks: positions and replies of another epoch count for nothing", asy
 
 Deno.test("peeks: an expired key is deleted in the log before it is seen gone", async () => {
   const { own, near, far, call, costOf, stage, ports } = await peekWorld();
-  using _sweeps = intercept(SlotOwner.prototype, "expire", (_, __, [, , waiter]) => waiter.done());
+  using _sweeps = intercept(SlotOwner.prototype, "expireAll", () => undefined);
   await call(`SET ${near} 1 PX 5`);
   await stage.pass(10);
   const local = await costOf(`MGET ${own} ${near}`);
@@ -325,7 +334,7 @@ Deno.test("peeks: a pipeline that cannot be carried is not sent over and over", 
 });
 
 Deno.test("peeks: local keys that are written after the preload do not go with its rows", async () => {
-  const { own, near, far, send, call } = await peekWorld({ copies: 2 });
+  const { own, near, far, send, call } = await peekWorld(FETCHED_UNDER_LEASES);
   for (const key of [own, near]) {
     let replies = 0;
     const write = async () => {
@@ -342,7 +351,7 @@ Deno.test("peeks: local keys that are written after the preload do not go with i
 });
 
 Deno.test("peeks: one round is not enough for two requests, or beside a key that is held", async () => {
-  const { own, near, far, keysBeside, call, costOf } = await peekWorld({ copies: 2 });
+  const { own, near, far, keysBeside, call, costOf } = await peekWorld(FETCHED_UNDER_LEASES);
   assertEquals(
     (await costOf(`EXISTS ${own} ${keysBeside(far, "k".repeat(900), 300).join(" ")}`)).validations,
     2,
@@ -374,11 +383,6 @@ Deno.test("peeks: fetched pages serve again until their key changes", async () =
     assertEquals([first.replies[0]!.split(" ").length, first.validations], [count, 1]);
     assertEquals([second.replies, second.runs, second.records], [first.replies, 1, 0]);
   }
-});
-
-Deno.test("peeks: under leases, the rows of one other node need no validation", async () => {
-  const { own, far, costOf } = await peekWorld({ copies: 2, reads: "leased" });
-  assertEquals((await costOf(`MGET ${own} ${far}`)).validations, 0);
 });
 
 Deno.test("peeks: confirmed reads are confirmed at the other node, even if this one need not", async () => {

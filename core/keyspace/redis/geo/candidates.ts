@@ -10,7 +10,7 @@ import { cellsAround, touches } from "../../geo/cover.ts";
  * The most members of a geohash cell that a search reads in full. A fuller cell is divided into quarters, so that those
  * outside the searched area can be skipped.
  */
-const READ_WHOLE_MAX = 64;
+export const READ_WHOLE_MAX = 64;
 
 /** The most times that a cell is divided. Cells that deep are read whole, since most of them lie inside the area. */
 const DIVISIONS_MAX = 4;

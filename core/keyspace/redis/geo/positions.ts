@@ -6,10 +6,10 @@ import type { RedisCommand, Session } from "../command.ts";
 import { KeyRole } from "../key_specs.ts";
 import { syntaxError } from "../../protocol/errors.ts";
 import { NULL_ARRAY, type Reply } from "../../protocol/reply.ts";
-import { addMembers, leadingOptions } from "../zsets/members.ts";
+import { addMembers, leadingOptions, mapScores } from "../zsets/members.ts";
 import type { Scored } from "../../tree/scores.ts";
 import { SortedSet } from "../zsets/sorted_set.ts";
-import { geohashOf, type Point, pointOf, scoreOf } from "../../geo/grid.ts";
+import { geohashOf, pointOf, scoreOf } from "../../geo/grid.ts";
 import { distanceBetween } from "../../geo/shapes.ts";
 import { distanceReply, parsePoint, parseUnit, pointReply } from "../../geo/text.ts";
 
@@ -24,27 +24,25 @@ function geoadd(session: Session, args: Args): Reply | Steps<Reply> {
   return addMembers(session, args[1]!, entries, options);
 }
 
-function positionsOf(session: Session, key: string, members: Args): (Point | undefined)[] {
-  const set = SortedSet.open(session, key);
-  return members.map((member) => {
-    const score = set.scoreOf(member);
-    return score === undefined ? undefined : pointOf(score);
-  });
+function geopos(session: Session, args: Args): Reply | Steps<Reply> {
+  const replyOf = (score: number | undefined) =>
+    score === undefined ? NULL_ARRAY : pointReply(pointOf(score));
+  return mapScores(session, args[1]!, args.slice(2), replyOf);
 }
 
-function geopos(session: Session, args: Args): Reply {
-  return positionsOf(session, args[1]!, args.slice(2)).map((point) => point ? pointReply(point) : NULL_ARRAY);
-}
-
-function geohash(session: Session, args: Args): Reply {
-  return positionsOf(session, args[1]!, args.slice(2)).map((point) => point ? geohashOf(point) : null);
+function geohash(session: Session, args: Args): Reply | Steps<Reply> {
+  const replyOf = (score: number | undefined) => score === undefined ? null : geohashOf(pointOf(score));
+  return mapScores(session, args[1]!, args.slice(2), replyOf);
 }
 
 function geodist(session: Session, args: Args): Reply {
   if (args.length > 5) throw syntaxError();
   const unit = parseUnit(args[4] ?? "m");
-  const [from, to] = positionsOf(session, args[1]!, args.slice(2, 4));
-  return from && to ? distanceReply(distanceBetween(from, to) / unit) : null;
+  const set = SortedSet.open(session, args[1]!);
+  const from = set.scoreOf(args[2]!);
+  const to = set.scoreOf(args[3]!);
+  if (from === undefined || to === undefined) return null;
+  return distanceReply(distanceBetween(pointOf(from), pointOf(to)) / unit);
 }
 
 const READ = { flags: ["readonly"], keys: [1, 1, 1], group: "geo" } as const;

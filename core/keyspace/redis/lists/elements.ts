@@ -37,8 +37,10 @@ function lset(session: Session, args: Args): Reply {
 function lrange(session: Session, args: Args): RangeReply {
   const first = parseInteger(args[2]!);
   const last = parseInteger(args[3]!);
-  const { tree } = openList(session, args[1]!);
-  return new RangeReply("array", tree.leafRanges(rankOf(tree, first), rankOf(tree, last) + 1), VALUES);
+  const list = openList(session, args[1]!);
+  const from = rankOf(list.tree, first);
+  const to = rankOf(list.tree, last) + 1;
+  return new RangeReply("array", list.tree.leafRanges(from, to), VALUES, list.checkRoomFor(from, to));
 }
 
 function ltrim(session: Session, args: Args): Reply {

@@ -1,6 +1,7 @@
 /** Commands that push to, pop from and move between the ends of lists, blocking or not. */
 
 import { RowType } from "../../rows.ts";
+import { andThen, type Steps } from "../../steps.ts";
 import { readAllDrafts } from "../access.ts";
 import type { Args } from "../../protocol/args.ts";
 import { ADDS, Blocked, type RedisCommand, type Session } from "../command.ts";
@@ -9,38 +10,65 @@ import { wrongArity } from "../../protocol/errors.ts";
 import { countedKeys, parseMultiPop } from "../multi_pop.ts";
 import { parseCount, parseTimeoutSeconds } from "../../protocol/numbers.ts";
 import { NULL_ARRAY, type Reply } from "../../protocol/reply.ts";
-import { type End, ONE_LIST, openList, parseEnd, pop, push } from "./list.ts";
+import {
+  areMany,
+  type End,
+  ONE_LIST,
+  openList,
+  parseEnd,
+  popMany,
+  popOne,
+  push,
+  pushInSteps,
+} from "./list.ts";
 
 const END_NAMES = ["left", "right"] as const;
 const AWAITS_LIST = { awaits: RowType.List, kind: () => "list" } as const;
 
-function pushTo(session: Session, args: Args, end: End, mayCreate: boolean): Reply {
+function pushTo(session: Session, args: Args, end: End, mayCreate: boolean): Reply | Steps<Reply> {
   const list = openList(session, args[1]!);
   if (!list.exists && !mayCreate) return 0;
-  push(list, end, args.slice(2));
-  list.save(`${end}push`);
-  return list.tree.count;
+  const elements = args.slice(2);
+  return andThen(areMany(elements) ? pushInSteps(list, end, elements) : push(list, end, elements), () => {
+    list.save(`${end}push`);
+    return list.tree.count;
+  });
 }
 
-/** Pops up to `count` elements from an end of a list. Returns undefined if the key does not exist. */
-function popFrom(session: Session, key: string, end: End, count: number): string[] | undefined {
+/** Pops one element from an end of a list. Returns null if the key does not exist. */
+function popElement(session: Session, key: string, end: End): string | null {
   const list = openList(session, key);
-  if (!list.exists) return undefined;
-  const elements = pop(list, end, count);
-  if (count > 0) list.save(`${end}pop`);
-  return elements;
+  if (!list.exists) return null;
+  const element = popOne(list, end);
+  list.save(`${end}pop`);
+  return element;
 }
 
-function popOneKey(session: Session, args: Args, end: End): Reply {
+/** Pops up to `count` elements from an end of a list. */
+function popElements(session: Session, key: string, end: End, count: number): Reply | Steps<Reply> {
+  const list = openList(session, key);
+  if (!list.exists) return NULL_ARRAY;
+  return andThen(count === 1 ? [popOne(list, end)] : popMany(list, end, count), (elements: string[]) => {
+    if (count > 0) list.save(`${end}pop`);
+    return elements;
+  });
+}
+
+function popOneKey(session: Session, args: Args, end: End): Reply | Steps<Reply> {
   if (args.length > 3) throw wrongArity(`${end}pop`);
-  if (args.length === 3) return popFrom(session, args[1]!, end, parseCount(args[2]!)) ?? NULL_ARRAY;
-  return popFrom(session, args[1]!, end, 1)?.[0] ?? null;
+  if (args.length === 3) return popElements(session, args[1]!, end, parseCount(args[2]!));
+  return popElement(session, args[1]!, end);
 }
 
-/** Pops from the first of the keys that exists. */
-function popFirst(session: Session, keys: Args, end: End, count: number): [string, string[]] | undefined {
-  const key = keys[readAllDrafts(session, keys).findIndex((row) => row !== undefined)];
-  return key === undefined ? undefined : [key, popFrom(session, key, end, count)!];
+function firstExisting(session: Session, keys: Args): string | undefined {
+  return keys[readAllDrafts(session, keys).findIndex((row) => row !== undefined)];
+}
+
+/** Pops from the first of the keys that exists, and replies with that key and the elements. */
+function popFirst(session: Session, keys: Args, end: End, count: number): Reply | Steps<Reply> | undefined {
+  const key = firstExisting(session, keys);
+  if (key === undefined) return undefined;
+  return andThen(popElements(session, key, end, count), (elements: Reply) => [key, elements]);
 }
 
 function blockedPop(args: Args): Blocked {
@@ -49,10 +77,11 @@ function blockedPop(args: Args): Blocked {
 
 function blockingPop(session: Session, args: Args, end: End): Reply | Blocked {
   const blocked = blockedPop(args);
-  return popFirst(session, blocked.keys, end, 1)?.flat() ?? blocked;
+  const key = firstExisting(session, blocked.keys);
+  return key === undefined ? blocked : [key, popElement(session, key, end)];
 }
 
-function lmpop(session: Session, args: Args): Reply {
+function lmpop(session: Session, args: Args): Reply | Steps<Reply> {
   const { keys, end, count } = parseMultiPop(args, 1, END_NAMES);
   return popFirst(session, keys, parseEnd(end), count) ?? NULL_ARRAY;
 }
@@ -61,7 +90,7 @@ function blockedMultiPop(args: Args): Blocked {
   return new Blocked(parseMultiPop(args, 2, END_NAMES).keys, parseTimeoutSeconds(args[1]!), NULL_ARRAY);
 }
 
-function blmpop(session: Session, args: Args): Reply | Blocked {
+function blmpop(session: Session, args: Args): Reply | Blocked | Steps<Reply> {
   const { keys, end, count } = parseMultiPop(args, 2, END_NAMES);
   const blocked = blockedMultiPop(args);
   return popFirst(session, keys, parseEnd(end), count) ?? blocked;
@@ -79,14 +108,14 @@ function move(session: Session, args: Args, fromEnd: End, toEnd: End): string | 
   const source = openList(session, from);
   if (!source.exists) return null;
   const target = from === to ? source : openList(session, to);
-  const elements = pop(source, fromEnd, 1);
-  push(target, toEnd, elements);
+  const element = popOne(source, fromEnd);
+  push(target, toEnd, [element]);
   if (target === source) source.save(`${toEnd}push`, `${fromEnd}pop`);
   else {
     target.save(`${toEnd}push`);
     source.save(`${fromEnd}pop`);
   }
-  return elements[0]!;
+  return element;
 }
 
 function blockingMove(session: Session, args: Args, fromEnd: End, toEnd: End): Reply | Blocked {

@@ -13,6 +13,8 @@ import { compareByHash, MemberList } from "../../tree/member_list.ts";
 export interface Operand {
   readonly size: number;
   cursor(): LeafCursor;
+  /** As `StoredCollection.checkRoomFor`, for a command that holds all members. */
+  checkRoom(): Steps<void> | undefined;
   /** Returns the member's score, which is 1 in a plain set, or undefined if the member is absent. */
   scoreOf(name: string): number | undefined;
 }
@@ -44,6 +46,7 @@ export function smallestFirst<T extends Pick<Operand, "size">>(operands: readonl
 
 /** Returns the members that any operand has. */
 export function* union(context: Context, operands: readonly Operand[], scoring: Scoring): Steps<MemberList> {
+  for (const operand of operands) yield* operand.checkRoom() ?? [];
   expectToRead(context, operands);
   const result = new MemberList(context);
   const merger = yield* Merger.of(context, operands);

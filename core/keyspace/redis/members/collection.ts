@@ -65,6 +65,11 @@ export class MemberMap extends Members {
     session.spend(2 + (name.length >> 8));
   }
 
+  /** As `StoredCollection.checkRoomFor`, for a command that holds all members. */
+  checkRoom(): Steps<void> | undefined {
+    return this.stored.checkRoomFor();
+  }
+
   /** As `StoredCollection.hasManyPages`. */
   get hasManyPages(): boolean {
     return this.stored.hasManyPages;

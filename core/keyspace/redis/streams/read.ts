@@ -276,6 +276,7 @@ function* deliverNew(
   for (const entry of stream.entries.ascending(from, from + count)) {
     if (!allowance.take(entry.value)) break;
     entries.push(entry);
+    yield;
   }
   if (entries.length === 0) return entries;
   const consumer = group.meet(consumerName, !isNoAck);

@@ -4,7 +4,7 @@ import { Refusal } from "../../context.ts";
 import { RowType } from "../../rows.ts";
 import type { Steps } from "../../steps.ts";
 import type { Entry } from "../../tree/page.ts";
-import type { LeafRange, Tree } from "../../tree/tree.ts";
+import type { Tree } from "../../tree/tree.ts";
 import { openCollection, type StoredCollection } from "../collection.ts";
 import type { Session } from "../command.ts";
 import type { Reply } from "../../protocol/reply.ts";
@@ -83,13 +83,16 @@ export class Stream {
     return id >= this.lastId ? this.length : this.entries.rankOf(`${id}\0`);
   }
 
-  /** Up to `count` entries from `start` to `end`, both included. */
-  leafRanges(start: Id, end: Id, count: number, isReverse: boolean): Iterable<LeafRange> {
+  /** Returns the ranks of up to `count` entries from `start` to `end`, both included. */
+  ranksOf(start: Id, end: Id, count: number, isReverse: boolean): [from: number, to: number] {
     const from = start === ID_MIN ? 0 : this.entries.rankOf(start);
     const to = end === ID_MAX ? this.length : this.rankAfter(end);
-    return isReverse
-      ? this.entries.leafRanges(Math.max(from, to - count), to, true)
-      : this.entries.leafRanges(from, Math.min(to, from + count));
+    return isReverse ? [Math.max(from, to - count), to] : [from, Math.min(to, from + count)];
+  }
+
+  /** As `StoredCollection.checkRoomFor`, for a command that holds the entries with these ranks. */
+  checkRoom(from: number, to: number): Steps<void> | undefined {
+    return this.#stored.checkRoomFor(from, to);
   }
 
   /** Deletes an entry, and returns whether it existed. It may stay pending. */

@@ -1,6 +1,8 @@
 /** BITFIELD: integers of any width at any bit offset of a string. */
 
 import { copyOf } from "../../../platform/bytes.ts";
+import { mapPaced } from "../../pace.ts";
+import { andThen, type Steps } from "../../steps.ts";
 import type { Args } from "../../protocol/args.ts";
 import type { RedisCommand, Session } from "../command.ts";
 import { KeyRole, type KeySpec, varying } from "../key_specs.ts";
@@ -16,6 +18,9 @@ interface Field {
   readonly bits: number;
   readonly offset: number;
 }
+
+/** The fuel for the arithmetic of one operation, and about what one takes in all. */
+const OPERATION_FUEL = { own: 5, whole: 12 };
 
 const OVERFLOWS = ["wrap", "sat", "fail"] as const;
 type Overflow = typeof OVERFLOWS[number];
@@ -97,10 +102,9 @@ function resultOf({ verb, field, operand, overflow }: Operation, old: bigint): b
   return exact > max ? max : wrapped(field, max + 1n);
 }
 
-function bitfield(session: Session, args: Args, mayWrite: boolean): Reply {
+function bitfield(session: Session, args: Args, mayWrite: boolean): Reply | Steps<Reply> {
   const key = args[1]!;
   const operations = parseOperations(session, args);
-  session.spend(5 * operations.length);
   const writes = operations.filter(({ verb }) => verb !== "get");
   if (writes.length > 0 && !mayWrite) {
     throw new CommandError("ERR BITFIELD_RO only supports the GET subcommand");
@@ -110,7 +114,8 @@ function bitfield(session: Session, args: Args, mayWrite: boolean): Reply {
   const grew = endBit > 8 * value.length;
   if (grew) value.write(Math.ceil(endBit / 8) - 1, "\0");
   let changed = false;
-  const replies = operations.map((operation) => {
+  const replies = mapPaced(session, operations, OPERATION_FUEL.whole * operations.length, (operation) => {
+    session.spend(OPERATION_FUEL.own);
     const old = readField(value, operation.field);
     if (operation.verb === "get") return old;
     const result = resultOf(operation, old);
@@ -119,10 +124,12 @@ function bitfield(session: Session, args: Args, mayWrite: boolean): Reply {
     changed ||= grew || result !== old;
     return operation.verb === "set" ? old : result;
   });
-  // As in Redis, the string grows even if all operations fail.
-  if (changed || grew) value.save();
-  if (changed) session.notify("$", "setbit", session.db, key);
-  return replies;
+  return andThen(replies, (all: Reply[]) => {
+    // As in Redis, the string grows even if all operations fail.
+    if (changed || grew) value.save();
+    if (changed) session.notify("$", "setbit", session.db, key);
+    return all;
+  });
 }
 
 const KEY = { arity: -2, keys: [1, 1, 1], group: "bitmap" } as const;

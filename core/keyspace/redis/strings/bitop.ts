@@ -150,7 +150,7 @@ function* bitop(session: Session, args: Args): Steps<Reply> {
     yield* operation(new Int32Array(value.buffer, from, size / 4), load, sources.length);
     yield;
   }
-  overwriteString(session, key, value.subarray(0, length));
+  yield* overwriteString(session, key, value.subarray(0, length)) ?? [];
   session.notify("$", "set", session.db, key);
   return length;
 }

@@ -21,7 +21,8 @@ import {
   REGISTERS,
 } from "./sketch.ts";
 import { EMPTY, readString, stringIn, updateString } from "./value.ts";
-import type { Steps } from "../../steps.ts";
+import { mapPaced } from "../../pace.ts";
+import { andThen, type Steps } from "../../steps.ts";
 
 /** The fuel that one pass over all registers of a HyperLogLog costs. */
 const PASS_FUEL = 30;
@@ -93,18 +94,26 @@ function raisedSparse(
   return isChanged ? encodeUnion(session, { registers, hasDense: false }) : undefined;
 }
 
-function pfadd(session: Session, args: Args): Reply {
+function hashingFuel(element: string): number {
+  return 1 + (element.length >> 4);
+}
+
+function pfadd(session: Session, args: Args): Reply | Steps<Reply> {
   const key = args[1]!;
   const sketch = checked(readString(session, key));
-  const hits = args.slice(2).map((element) => {
-    session.spend(1 + (element.length >> 4));
+  const elements = args.slice(2);
+  const fuel = elements.reduce((sum, element) => sum + hashingFuel(element), 0);
+  const hashing = mapPaced(session, elements, fuel, (element) => {
+    session.spend(hashingFuel(element));
     return hitOf(element);
   });
-  const raised = sketch !== undefined && isDense(sketch)
-    ? raisedDense(sketch, hits)
-    : raisedSparse(session, sketch, hits);
-  if (raised !== undefined) store(session, key, raised);
-  return Number(raised !== undefined);
+  return andThen(hashing, (hits: Hit[]) => {
+    const raised = sketch !== undefined && isDense(sketch)
+      ? raisedDense(sketch, hits)
+      : raisedSparse(session, sketch, hits);
+    if (raised !== undefined) store(session, key, raised);
+    return Number(raised !== undefined);
+  });
 }
 
 function pfcount(session: Session, args: Args): Reply {

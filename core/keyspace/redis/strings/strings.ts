@@ -1,8 +1,10 @@
 /** Commands that get and set strings, whole or in ranges. */
 
 import { checkReplyBytes } from "../../context.ts";
+import { mapPaced } from "../../pace.ts";
 import { isString, type RowHead } from "../../rows.ts";
-import { deleteKey, readAll } from "../access.ts";
+import { andThen, finished, type Steps } from "../../steps.ts";
+import { deleteKey, KEY_FUEL } from "../access.ts";
 import type { Args } from "../../protocol/args.ts";
 import type { RedisCommand, Session } from "../command.ts";
 import { KeyRole, keysAt, type KeySpec, varying } from "../key_specs.ts";
@@ -16,8 +18,9 @@ import {
   openString,
   overwriteString,
   readString,
+  readStringForReply,
   stringIn,
-  type StringValue,
+  StringValue,
 } from "./value.ts";
 import { OptionCursor } from "../../protocol/options.ts";
 import { COMPARISONS, holds } from "./conditions.ts";
@@ -65,11 +68,6 @@ function parseOptions(args: Args, from: number, fields: OptionFields): Options {
   return options;
 }
 
-function store(session: Session, key: string, text: string, expiresAtMs = 0): void {
-  overwriteString(session, key, text, expiresAtMs);
-  session.notify("$", "set", session.db, key);
-}
-
 /** Whether the condition NX or XX, if either is given, lets a command write a key whose row is `old`. */
 function admits(condition: string | undefined, old: RowHead | undefined): boolean {
   return condition !== (old === undefined ? "xx" : "nx");
@@ -81,7 +79,7 @@ function set(
   args: Args,
   text: string,
   { condition, compared, ttl, get, time }: Options,
-): Reply {
+): Reply | Steps<Reply> {
   const key = args[1]!;
   const expiry = time && parseExpiry(session, args, time.text, time.form, true);
   const oldValue = get || compared !== undefined ? readString(session, key) : undefined;
@@ -89,61 +87,79 @@ function set(
   const applies = compared === undefined
     ? admits(condition, old)
     : holds(session, condition!, oldValue, compared);
+  const reply = get ? oldValue ?? null : applies ? OK : null;
   if (applies && expiry?.isPast) deleteKey(session, key);
-  else if (applies) {
-    store(session, key, text, ttl === "keepttl" ? old?.expiresAtMs : expiry?.atMs);
+  if (!applies || expiry?.isPast) return reply;
+  const storing = overwriteString(session, key, text, ttl === "keepttl" ? old?.expiresAtMs : expiry?.atMs);
+  return andThen(storing, () => {
+    session.notify("$", "set", session.db, key);
     if (expiry !== undefined) session.notify("g", "expire", session.db, key);
-  }
-  if (get) return oldValue ?? null;
-  return applies ? OK : null;
+    return reply;
+  });
 }
 
 function setWithTtl(form: TimeForm): RedisCommand["run"] {
   return (session, args) => set(session, args, args[3]!, { time: { text: args[2]!, form } });
 }
 
-function getex(session: Session, args: Args): Reply {
+function getex(session: Session, args: Args): Reply | Steps<Reply> {
   const key = args[1]!;
   const { ttl, time } = parseOptions(args, 2, GETEX_OPTIONS);
   const row = session.rows.read(session.db, key);
   if (row === undefined) return null;
-  const value = stringIn(session, key, row);
-  if (time !== undefined) {
-    setExpiry(session, key, row, parseExpiry(session, args, time.text, time.form, true));
-  } else if (ttl === "persist") persist(session, key, row);
-  return value;
+  return andThen(new StringValue(session, key, row).readForReply(), (value: Uint8Array) => {
+    if (time !== undefined) {
+      setExpiry(session, key, row, parseExpiry(session, args, time.text, time.form, true));
+    } else if (ttl === "persist") persist(session, key, row);
+    return value;
+  });
 }
 
-function getdel(session: Session, args: Args): Reply {
-  const value = readString(session, args[1]!);
-  deleteKey(session, args[1]!);
-  return value ?? null;
+function getdel(session: Session, args: Args): Reply | Steps<Reply> {
+  return andThen(readStringForReply(session, args[1]!), (value: Uint8Array | null) => {
+    deleteKey(session, args[1]!);
+    return value;
+  });
 }
 
-function mget(session: Session, args: Args): Reply {
-  const values = new Array<Reply>(args.length - 1);
+function mget(session: Session, args: Args): Reply | Steps<Reply> {
   let bytes = 0;
-  for (let i = 0; i < values.length; i++) {
-    const key = args[i + 1]!;
+  return mapPaced(session, args.slice(1), KEY_FUEL.read * args.length, (key) => {
     const row = session.rows.read(session.db, key);
     const value = row !== undefined && isString(row.type) ? stringIn(session, key, row) : null;
     checkReplyBytes(session, bytes += value?.length ?? 0);
-    values[i] = value;
-  }
-  return values;
+    return value;
+  });
 }
 
-function mset(session: Session, args: Args): Reply {
-  if (args.length % 2 === 0) throw wrongArity("mset");
-  for (let i = 1; i < args.length; i += 2) store(session, args[i]!, args[i + 1]!);
-  return OK;
+/** Returns the keys of an MSET or MSETNX. */
+function msetKeys(args: Args): string[] {
+  if (args.length % 2 === 0) throw wrongArity(args[0]!.toLowerCase());
+  return args.filter((_, i) => i % 2 === 1);
 }
 
-function msetnx(session: Session, args: Args): Reply {
-  if (args.length % 2 === 0) throw wrongArity("msetnx");
-  if (readAll(session, args.filter((_, i) => i % 2 === 1)).some((row) => row !== undefined)) return 0;
-  mset(session, args);
-  return 1;
+/** Estimates the fuel for storing these keys, whose values are among the arguments. */
+function fuelToStore(keys: readonly string[], args: Args): number {
+  return KEY_FUEL.written * keys.length + args.reduce((bytes, word) => bytes + word.length, 0) / 2048;
+}
+
+function mset(session: Session, args: Args): Reply | Steps<Reply> {
+  const keys = msetKeys(args);
+  const storing = mapPaced(session, keys, fuelToStore(keys, args), (key, i) => {
+    finished(overwriteString(session, key, args[2 + 2 * i]!));
+    session.notify("$", "set", session.db, key);
+  });
+  return andThen(storing, () => OK);
+}
+
+function msetnx(session: Session, args: Args): Reply | Steps<Reply> {
+  const keys = msetKeys(args);
+  const rows = mapPaced(session, keys, fuelToStore(keys, args), (key) => session.rows.read(session.db, key));
+  return andThen(
+    rows,
+    (olds: (RowHead | undefined)[]) =>
+      olds.some((old) => old !== undefined) ? 0 : andThen(mset(session, args), () => 1),
+  );
 }
 
 /** Returns the keys of an MSETEX, or none if its count is wrong. */
@@ -154,64 +170,76 @@ function msetexKeys(args: Args): string[] {
     : [];
 }
 
-function msetex(session: Session, args: Args): Reply {
+/** What MSETEX will do with one key, if the condition admits all. */
+interface Plan {
+  readonly key: string;
+  readonly isAdmitted: boolean;
+  readonly expiresAtMs: number | undefined;
+}
+
+function msetex(session: Session, args: Args): Reply | Steps<Reply> {
   const count = parseIntegerIn(args[1]!, 1, 2 ** 31 - 1, "ERR invalid numkeys value");
   const keys = msetexKeys(args);
   if (keys.length < count) throw new CommandError("ERR wrong number of key-value pairs");
   const { condition, ttl, time } = parseOptions(args, 2 + 2 * count, MSETEX_OPTIONS);
-  // Each key's expiry time goes by the clock of its own slot.
-  const expiries = keys.map((key) =>
-    time && parseExpiry(session, [args[0]!, key], time.text, time.form, true)
-  );
-  const olds = keys.map((key) => session.rows.head(session.db, key));
-  if (!olds.every((old) => admits(condition, old))) return 0;
-  for (const [i, key] of keys.entries()) {
-    overwriteString(
-      session,
+  const fuel = fuelToStore(keys, args);
+  const plans = mapPaced(session, keys, fuel, (key): Plan => {
+    // Each key's expiry time goes by the clock of its own slot.
+    const expiry = time && parseExpiry(session, [args[0]!, key], time.text, time.form, true);
+    const old = session.rows.head(session.db, key);
+    return {
       key,
-      args[3 + 2 * i]!,
-      (ttl === "keepttl" ? olds[i]?.expiresAtMs : expiries[i]?.atMs) ?? 0,
-    );
+      isAdmitted: admits(condition, old),
+      expiresAtMs: ttl === "keepttl" ? old?.expiresAtMs : expiry?.atMs,
+    };
+  });
+  const store = ({ key, expiresAtMs }: Plan, i: number) => {
+    finished(overwriteString(session, key, args[3 + 2 * i]!, expiresAtMs));
     if (time !== undefined) session.notify("g", "expire", session.db, key);
     session.notify("$", "set", session.db, key);
-  }
-  return 1;
+  };
+  return andThen(
+    plans,
+    (all: Plan[]) =>
+      all.every(({ isAdmitted }) => isAdmitted) ? andThen(mapPaced(session, all, fuel, store), () => 1) : 0,
+  );
 }
 
-/** Writes the text at this offset of the old value. Returns the new length. */
-function overwrite(session: Session, value: StringValue, offset: number, text: string): number {
+/** Writes the text at this offset of the old value, and sends the notification. Returns the new length. */
+function overwrite(
+  session: Session,
+  args: Args,
+  value: StringValue,
+  offset: number,
+  event: string,
+): Reply | Steps<Reply> {
+  const text = args.at(-1)!;
   if (offset + text.length > session.stringBytesMax) {
     throw new CommandError("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
   }
-  value.write(offset, text);
-  value.save();
-  return value.length;
+  return andThen(value.writeAndSave(offset, text), () => {
+    session.notify("$", event, session.db, args[1]!);
+    return value.length;
+  });
 }
 
-function append(session: Session, args: Args): Reply {
-  const key = args[1]!;
-  const old = openString(session, key);
-  const length = overwrite(session, old, old.length, args[2]!);
-  session.notify("$", "append", session.db, key);
-  return length;
+function append(session: Session, args: Args): Reply | Steps<Reply> {
+  const old = openString(session, args[1]!);
+  return overwrite(session, args, old, old.length, "append");
 }
 
-function setrange(session: Session, args: Args): Reply {
-  const key = args[1]!;
+function setrange(session: Session, args: Args): Reply | Steps<Reply> {
   const offset = parseInteger(args[2]!);
   if (offset < 0) throw new CommandError("ERR offset is out of range");
-  const old = openString(session, key);
-  if (args[3] === "") return old.length;
-  const length = overwrite(session, old, offset, args[3]!);
-  session.notify("$", "setrange", session.db, key);
-  return length;
+  const old = openString(session, args[1]!);
+  return args[3] === "" ? old.length : overwrite(session, args, old, offset, "setrange");
 }
 
-function getrange(session: Session, args: Args): Reply {
+function getrange(session: Session, args: Args): Reply | Steps<Reply> {
   const start = parseInteger(args[2]!);
   const end = parseInteger(args[3]!);
   const value = openString(session, args[1]!);
-  return start < 0 && start > end ? EMPTY : value.read(...clampRange(start, end, value.length));
+  return start < 0 && start > end ? EMPTY : value.readForReply(...clampRange(start, end, value.length));
 }
 
 const KEY = { keys: [1, 1, 1], group: "string" } as const;
@@ -227,7 +255,7 @@ function setKeyRole(args: Args): KeySpec {
 }
 
 export const STRING_COMMANDS: readonly RedisCommand[] = [
-  { name: "get", arity: 2, ...FAST_READ, run: (session, args) => readString(session, args[1]!) ?? null },
+  { name: "get", arity: 2, ...FAST_READ, run: (session, args) => readStringForReply(session, args[1]!) },
   {
     name: "strlen",
     arity: 2,
@@ -261,7 +289,8 @@ export const STRING_COMMANDS: readonly RedisCommand[] = [
     arity: 3,
     ...FAST_STORE,
     keySpecs: [KeyRole.Create],
-    run: (session, args) => Number(set(session, args, args[2]!, { condition: "nx" }) !== null),
+    run: (session, args) =>
+      andThen(set(session, args, args[2]!, { condition: "nx" }), (reply: Reply) => Number(reply !== null)),
   },
   {
     name: "getset",

@@ -1,8 +1,10 @@
 /** The value of a string key, whether it is flat, in the key's row, or paged. */
 
 import { bytesFromBinary, writeBinary } from "../../../platform/bytes.ts";
+import { REPLY_BYTES_MAX } from "../../context.ts";
 import { encodedValue, type Value } from "../../drafts.ts";
 import { isString, type Row, RowType } from "../../rows.ts";
+import type { Steps } from "../../steps.ts";
 import { chunkBytesOf, flatBytesMax, type PagingCause, rewrittenBytesMax } from "../../thresholds.ts";
 import { type Extent, PagedString } from "../../tree/paged_string.ts";
 import { notifyOverwrite, replaceKey } from "../access.ts";
@@ -11,6 +13,11 @@ import type { Session } from "../command.ts";
 import { wrongType } from "../../protocol/errors.ts";
 
 export const EMPTY: Uint8Array = new Uint8Array(0);
+/** More bytes of a paged string than this are read or written in steps. */
+export const AT_ONCE_BYTES_MAX = 1 << 20;
+const WRITTEN_STEP_BYTES = 256 << 10;
+/** The approximate fuel for each byte of a paged string that is read or written. */
+const FUEL_PER_BYTE = 1 / 128;
 
 /**
  * Returns the string at a key, or undefined if the key does not exist. The caller must not modify the bytes. Throws
@@ -19,6 +26,13 @@ export const EMPTY: Uint8Array = new Uint8Array(0);
 export function readString(session: Session, key: string): Uint8Array | undefined {
   const row = session.rows.read(session.db, key);
   return row && stringIn(session, key, row);
+}
+
+/** Like {@link readString}, for a command that replies with the string. A long one takes steps. */
+export function readStringForReply(session: Session, key: string): Uint8Array | null | Steps<Uint8Array> {
+  const row = session.rows.read(session.db, key);
+  if (row === undefined) return null;
+  return row.type === RowType.String ? row.value : new StringValue(session, key, row).readForReply();
 }
 
 /**
@@ -47,16 +61,50 @@ export function storeString(
 
 /**
  * Stores a string in place of whatever the key holds, as SET does. If the key existed, it sends the keyspace
- * notifications for an overwrite.
+ * notifications for an overwrite. For a long string, it returns the steps that do all this.
  */
 export function overwriteString(
   session: Session,
   key: string,
   data: string | Uint8Array,
   expiresAtMs = 0,
-): void {
+): Steps<void> | undefined {
+  if (data.length > AT_ONCE_BYTES_MAX && !isStoredFlat(session, data.length)) {
+    return overwriteInSteps(session, key, data, expiresAtMs);
+  }
   const former = storeString(session, key, data, expiresAtMs);
   notifyOverwrite(session, key, former, RowType.String);
+  return undefined;
+}
+
+function* overwriteInSteps(
+  session: Session,
+  key: string,
+  data: string | Uint8Array,
+  expiresAtMs: number,
+): Steps<void> {
+  const former = session.rows.head(session.db, key)?.type;
+  const { stored, string } = newPaged(session, key, "", expiresAtMs, "long-write");
+  yield* inSlices(session, data, (at, slice) => {
+    session.spend(slice.length >> 8);
+    string.write(at, slice);
+  });
+  yield* stored.writePages();
+  stored.save();
+  notifyOverwrite(session, key, former, RowType.String);
+}
+
+/** Hands long data to `write`, a slice in each step. The slices are about equally long, so none is a short write. */
+function* inSlices(
+  session: Session,
+  data: string | Uint8Array,
+  write: (at: number, slice: string | Uint8Array) => void,
+): Steps<void> {
+  session.expect?.(FUEL_PER_BYTE * data.length);
+  const length = Math.ceil(data.length / Math.ceil(data.length / WRITTEN_STEP_BYTES));
+  for (let at = 0; at < data.length; at += length) {
+    yield write(at, typeof data === "string" ? data.slice(at, at + length) : data.subarray(at, at + length));
+  }
 }
 
 function isStoredFlat({ limits: { pieceBytes, valueBytesMax } }: Session, length: number): boolean {
@@ -146,6 +194,28 @@ export class StringValue {
     return this.#paged.string.read(from, to);
   }
 
+  /** Like {@link read}, for a command that replies with the bytes. Many take steps. */
+  readForReply(from = 0, to: number = this.length): Uint8Array | Steps<Uint8Array> {
+    const length = Math.min(to, this.length) - from;
+    const { replyBytesMax = REPLY_BYTES_MAX } = this.session.limits;
+    // Steps cannot keep a longer reply on the event loop, and large chunks cost too little to need them.
+    const takesSteps = length > AT_ONCE_BYTES_MAX && length <= replyBytesMax && this.#paged !== undefined &&
+      !this.#hasLargerChunks("long-write");
+    return takesSteps ? this.#readInSteps(from, length) : this.read(from, to);
+  }
+
+  *#readInSteps(from: number, length: number): Steps<Uint8Array> {
+    const { session } = this;
+    session.expect?.(FUEL_PER_BYTE * length);
+    session.spend(length >> 12, 2 * length);
+    const result = new Uint8Array(length);
+    for (const { at, bytes } of this.extents(from, from + length)) {
+      result.set(bytes, at - from);
+      yield session.spend(FUEL_PER_BYTE * bytes.length);
+    }
+    return result;
+  }
+
   /**
    * Returns the string's bytes from `from` to before `to` as stored ranges with their offsets. Gaps between them are
    * zeros. The caller spends the fuel for the bytes.
@@ -174,6 +244,20 @@ export class StringValue {
     }
     if (typeof data === "string") writeBinary(data, this.#flat, at);
     else this.#flat.set(data, at);
+  }
+
+  /** Like {@link write} and then {@link save}. Long data takes steps. */
+  writeAndSave(at: number, data: string): Steps<void> | undefined {
+    if (data.length > AT_ONCE_BYTES_MAX) return this.#writeInSteps(at, data);
+    this.write(at, data);
+    this.save();
+    return undefined;
+  }
+
+  *#writeInSteps(start: number, data: string): Steps<void> {
+    yield* inSlices(this.session, data, (at, slice) => this.write(start + at, slice));
+    if (this.#paged !== undefined) yield* this.#paged.stored.writePages();
+    this.save();
   }
 
   /** Writes the changes, and keeps the TTL. The object must not be used afterwards. */

@@ -120,7 +120,7 @@ function planOf(operation: Operation, request: Request): [Operand[], Scoring] {
 function expectUnion(session: Session, inputs: readonly Input[]): void {
   const least = inputs.reduce((most, { size }) => Math.max(most, size), 0);
   const most = inputs.reduce((sum, { size }) => sum + size, 0);
-  session.expect?.(READ_FUEL * most + STORED_FUEL * (least + most) / 2, pagesFor(least, 0));
+  session.expect?.(READ_FUEL * most + STORED_FUEL * (least + most) / 2, pagesFor(session, least, 0));
 }
 
 function* zintercard(session: Session, args: Args): Steps<Reply> {

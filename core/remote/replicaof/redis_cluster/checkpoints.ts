@@ -105,8 +105,8 @@ export class Checkpoints {
       const after = { ...before, ...changeOf(before) };
       const isWhole = after.shards.every(({ position }) => position !== undefined);
       const cluster = { ...after, formerIds: isWhole ? [] : replicationIdsOf(before) };
-      const { jsonDialect } = cluster.shards[index]!;
-      return this.replayer.commit({ ...summaryOf(cluster), cluster, jsonDialect }, db, calls);
+      const { jsonDialect, streamWindow } = cluster.shards[index]!;
+      return this.replayer.commit({ ...summaryOf(cluster), cluster, jsonDialect, streamWindow }, db, calls);
     });
   }
 }

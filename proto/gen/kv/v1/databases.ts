@@ -8,6 +8,13 @@
 import * as _m0 from "../../../wire.ts";
 import { ErrorDetail, SlotCut } from "./kv.ts";
 
+/** What CLIENT PAUSE holds back. A higher number holds back more. */
+export enum Pause {
+  NO_PAUSE = 0,
+  PAUSE_WRITES = 1,
+  PAUSE_ALL = 2,
+}
+
 export interface IndexesRequest {
 }
 
@@ -100,6 +107,30 @@ export interface CursorPiece {
 
 export interface PauseExpiryRequest {
   durationMs: number;
+  /** The pause holds back reads too. */
+  holdsReads?: boolean | undefined;
+}
+
+export interface LoggedChange {
+  /** Such as "FLUSHDB 1". */
+  change: string;
+  /** It has failed, but may have taken effect. */
+  isUncertain: boolean;
+}
+
+export interface LogChangeReply {
+}
+
+export interface PortRulesRequest {
+}
+
+export interface PortRules {
+  /** The real names of the commands that `rename-command` has renamed or turned off at this node's Redis port. */
+  renamedCommands: string[];
+  /** At that port, or at any port as far as this node has heard. */
+  pause: Pause;
+  /** A JSON object with those parameters of the port that are set, and that decide the result of a command on data. */
+  parameters: string;
 }
 
 export interface ResumeExpiryRequest {
@@ -150,7 +181,11 @@ export interface SizesRequest {
   /** For a flush: the caller needs the right to run one. Without `estimate`, it also waits until flushed keys are swept. */
   flush: boolean;
   /** Only the numbers of this database are wanted, so it waits for no other. */
-  db?: number | undefined;
+  db?:
+    | number
+    | undefined;
+  /** As in ListRequest. The count then takes time in proportion to those keys. */
+  withoutSessions?: boolean | undefined;
 }
 
 export interface SizesReply {
@@ -215,7 +250,11 @@ export interface BrowseRequest {
   /** Include the values of strings. */
   values: boolean;
   /** As in ListRequest. */
-  takesPartialCopy?: boolean | undefined;
+  takesPartialCopy?:
+    | boolean
+    | undefined;
+  /** As in ListRequest. The counts of directories still include such keys. */
+  withoutSessions?: boolean | undefined;
 }
 
 export interface DescribeRequest {
@@ -227,6 +266,7 @@ export interface DescribeRequest {
   knownVersion: number;
   /** As in ListRequest. */
   takesPartialCopy?: boolean | undefined;
+  withoutSessions?: boolean | undefined;
 }
 
 /** As ListReply. */
@@ -936,13 +976,16 @@ export const CursorPiece = {
 };
 
 function createBasePauseExpiryRequest(): PauseExpiryRequest {
-  return { durationMs: 0 };
+  return { durationMs: 0, holdsReads: undefined };
 }
 
 export const PauseExpiryRequest = {
   encode(message: PauseExpiryRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
     if (message.durationMs !== 0) {
       writer.uint32(8).uint64(message.durationMs);
+    }
+    if (message.holdsReads !== undefined) {
+      writer.uint32(16).bool(message.holdsReads);
     }
     return writer;
   },
@@ -960,6 +1003,160 @@ export const PauseExpiryRequest = {
           }
 
           message.durationMs = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.holdsReads = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseLoggedChange(): LoggedChange {
+  return { change: "", isUncertain: false };
+}
+
+export const LoggedChange = {
+  encode(message: LoggedChange, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.change !== "") {
+      writer.uint32(10).string(message.change);
+    }
+    if (message.isUncertain !== false) {
+      writer.uint32(16).bool(message.isUncertain);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: LoggedChange): LoggedChange {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseLoggedChange();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.change = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.isUncertain = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseLogChangeReply(): LogChangeReply {
+  return {};
+}
+
+export const LogChangeReply = {
+  encode(_: LogChangeReply, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: LogChangeReply): LogChangeReply {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseLogChangeReply();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBasePortRulesRequest(): PortRulesRequest {
+  return {};
+}
+
+export const PortRulesRequest = {
+  encode(_: PortRulesRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: PortRulesRequest): PortRulesRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBasePortRulesRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBasePortRules(): PortRules {
+  return { renamedCommands: [], pause: 0, parameters: "" };
+}
+
+export const PortRules = {
+  encode(message: PortRules, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.renamedCommands) {
+      writer.uint32(10).string(v!);
+    }
+    if (message.pause !== 0) {
+      writer.uint32(16).int32(message.pause);
+    }
+    if (message.parameters !== "") {
+      writer.uint32(26).string(message.parameters);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: PortRules): PortRules {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBasePortRules();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.renamedCommands.push(reader.string());
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.pause = reader.int32() as any;
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.parameters = reader.string();
           continue;
       }
       reader.skip(tag);
@@ -1250,7 +1447,7 @@ export const ScanReply = {
 };
 
 function createBaseSizesRequest(): SizesRequest {
-  return { slots: [], estimate: false, flush: false, db: undefined };
+  return { slots: [], estimate: false, flush: false, db: undefined, withoutSessions: undefined };
 }
 
 export const SizesRequest = {
@@ -1268,6 +1465,9 @@ export const SizesRequest = {
     }
     if (message.db !== undefined) {
       writer.uint32(32).uint32(message.db);
+    }
+    if (message.withoutSessions !== undefined) {
+      writer.uint32(40).bool(message.withoutSessions);
     }
     return writer;
   },
@@ -1319,6 +1519,13 @@ export const SizesRequest = {
           }
 
           message.db = reader.uint32();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.withoutSessions = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -1766,6 +1973,7 @@ function createBaseBrowseRequest(): BrowseRequest {
     limit: 0,
     values: false,
     takesPartialCopy: undefined,
+    withoutSessions: undefined,
   };
 }
 
@@ -1796,6 +2004,9 @@ export const BrowseRequest = {
     }
     if (message.takesPartialCopy !== undefined) {
       writer.uint32(64).bool(message.takesPartialCopy);
+    }
+    if (message.withoutSessions !== undefined) {
+      writer.uint32(72).bool(message.withoutSessions);
     }
     return writer;
   },
@@ -1876,6 +2087,13 @@ export const BrowseRequest = {
 
           message.takesPartialCopy = reader.bool();
           continue;
+        case 9:
+          if (tag !== 72) {
+            break;
+          }
+
+          message.withoutSessions = reader.bool();
+          continue;
       }
       reader.skip(tag);
     }
@@ -1885,7 +2103,14 @@ export const BrowseRequest = {
 };
 
 function createBaseDescribeRequest(): DescribeRequest {
-  return { db: 0, key: _m0.EMPTY_BYTES, value: false, knownVersion: 0, takesPartialCopy: undefined };
+  return {
+    db: 0,
+    key: _m0.EMPTY_BYTES,
+    value: false,
+    knownVersion: 0,
+    takesPartialCopy: undefined,
+    withoutSessions: undefined,
+  };
 }
 
 export const DescribeRequest = {
@@ -1904,6 +2129,9 @@ export const DescribeRequest = {
     }
     if (message.takesPartialCopy !== undefined) {
       writer.uint32(40).bool(message.takesPartialCopy);
+    }
+    if (message.withoutSessions !== undefined) {
+      writer.uint32(48).bool(message.withoutSessions);
     }
     return writer;
   },
@@ -1949,6 +2177,13 @@ export const DescribeRequest = {
           }
 
           message.takesPartialCopy = reader.bool();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+
+          message.withoutSessions = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -2619,6 +2854,24 @@ export const DatabasesDefinition = {
       requestType: ResumeExpiryRequest,
       requestStream: false,
       responseType: ExpiryReply,
+      responseStream: false,
+      options: {},
+    },
+    /** For `kv call`, which runs a front end of its own: what the Redis ports allow. Any node answers. From ring level 10. */
+    getPortRules: {
+      name: "GetPortRules",
+      requestType: PortRulesRequest,
+      requestStream: false,
+      responseType: PortRules,
+      responseStream: false,
+      options: {},
+    },
+    /** For `kv call` too: writes a change that the caller has made, such as a flush, into this node's audit log. */
+    logChange: {
+      name: "LogChange",
+      requestType: LoggedChange,
+      requestStream: false,
+      responseType: LogChangeReply,
       responseStream: false,
       options: {},
     },

@@ -59,10 +59,21 @@ export enum OperationKind {
   TRANSACTION = 5,
   /** READ_TRANSACTION - The same for a TxnRequest without writes. */
   READ_TRANSACTION = 6,
-  /** EXPIRE - Gives an existing string the TTL `ttl_ms`, or none if that is 0, and a new version. From ring level 10. */
+  /** EXPIRE - Gives an existing key the TTL `ttl_ms`, or none if that is 0, and a new version. From ring level 10. */
   EXPIRE = 7,
   /** PUT_KEEPING_TTL - A put that leaves the key's expiry as it is. From ring level 10. */
   PUT_KEEPING_TTL = 8,
+  /**
+   * OPEN_SESSION - The next three work on the session `session` in the slot of `key`, which may be any key that the caller may write.
+   * They may be repeated, and need no write id. From ring level 10.
+   *
+   * Creates the session in this slot, with the TTL `ttl_ms`. Take a new random id each time.
+   */
+  OPEN_SESSION = 9,
+  /** RENEW_SESSION - Gives it the TTL `ttl_ms` anew. NOT_FOUND: it has expired or was closed, and its keys go. */
+  RENEW_SESSION = 10,
+  /** CLOSE_SESSION - Deletes it with its keys in this slot, and replies when they are gone. */
+  CLOSE_SESSION = 11,
 }
 
 export interface ErrorDetail {
@@ -263,7 +274,18 @@ export interface Operation {
   /** As in PutRequest and AddRequest. */
   ttlMs: number;
   /** For a PUT with a condition and a TTL: whether it takes or renews a lock, which eviction spares. */
-  isLock?: boolean | undefined;
+  isLock?:
+    | boolean
+    | undefined;
+  /**
+   * The id of a session in the key's slot: 16 bytes. A PUT without a TTL may have one. The key is then deleted with the
+   * session, unless it is written again. The put is REFUSED if the session has ended. From ring level 10.
+   */
+  session?:
+    | Uint8Array
+    | undefined;
+  /** The Redis database of the key, or of all keys of a transaction, instead of 0. From ring level 10. */
+  db?: number | undefined;
 }
 
 export interface OperationBatch {
@@ -323,7 +345,15 @@ export interface ListRequest {
     | boolean
     | undefined;
   /** For the load of a followed Redis, which looks for keys to replace: list them even while the copy is partial. */
-  takesPartialCopy?: boolean | undefined;
+  takesPartialCopy?:
+    | boolean
+    | undefined;
+  /** For an export: leave out the keys of sessions, which nothing would delete in the copy. */
+  withoutSessions?:
+    | boolean
+    | undefined;
+  /** The Redis database to list instead of 0. From ring level 10. */
+  db?: number | undefined;
 }
 
 export interface ListedEntry {
@@ -2117,6 +2147,8 @@ function createBaseOperation(): Operation {
     timeLeftMs: 0,
     ttlMs: 0,
     isLock: undefined,
+    session: undefined,
+    db: undefined,
   };
 }
 
@@ -2151,6 +2183,12 @@ export const Operation = {
     }
     if (message.isLock !== undefined) {
       writer.uint32(80).bool(message.isLock);
+    }
+    if (message.session !== undefined) {
+      writer.uint32(90).bytes(message.session);
+    }
+    if (message.db !== undefined) {
+      writer.uint32(120).uint32(message.db);
     }
     return writer;
   },
@@ -2231,6 +2269,20 @@ export const Operation = {
           }
 
           message.isLock = reader.bool();
+          continue;
+        case 11:
+          if (tag !== 90) {
+            break;
+          }
+
+          message.session = reader.bytes();
+          continue;
+        case 15:
+          if (tag !== 120) {
+            break;
+          }
+
+          message.db = reader.uint32();
           continue;
       }
       reader.skip(tag);
@@ -2465,6 +2517,8 @@ function createBaseListRequest(): ListRequest {
     roots: undefined,
     reverse: undefined,
     takesPartialCopy: undefined,
+    withoutSessions: undefined,
+    db: undefined,
   };
 }
 
@@ -2501,6 +2555,12 @@ export const ListRequest = {
     }
     if (message.takesPartialCopy !== undefined) {
       writer.uint32(80).bool(message.takesPartialCopy);
+    }
+    if (message.withoutSessions !== undefined) {
+      writer.uint32(88).bool(message.withoutSessions);
+    }
+    if (message.db !== undefined) {
+      writer.uint32(120).uint32(message.db);
     }
     return writer;
   },
@@ -2594,6 +2654,20 @@ export const ListRequest = {
           }
 
           message.takesPartialCopy = reader.bool();
+          continue;
+        case 11:
+          if (tag !== 88) {
+            break;
+          }
+
+          message.withoutSessions = reader.bool();
+          continue;
+        case 15:
+          if (tag !== 120) {
+            break;
+          }
+
+          message.db = reader.uint32();
           continue;
       }
       reader.skip(tag);

@@ -69,7 +69,13 @@ export interface PlaceholderRequest {
   /** Ends the placeholder. */
   isOver: boolean;
   /** As in RedisBatch. */
-  deadlineMs?: number | undefined;
+  deadlineMs?:
+    | number
+    | undefined;
+  /** It pins all keys of all databases that the user may write, and is lost once it has held up another write for 1 s. */
+  isWide: boolean;
+  /** It is lost as soon as it holds up another write. */
+  givesWay: boolean;
 }
 
 /** A piece of an encoded RedisUnit that fits into no message. The batch repeats only the unit's scalar fields. */
@@ -307,7 +313,11 @@ export interface RedisUnit {
     | boolean
     | undefined;
   /** Absent: new filters and streams get Redis' defaults. */
-  typeDefaults?: TypeDefaults | undefined;
+  typeDefaults?:
+    | TypeDefaults
+    | undefined;
+  /** Its client has closed. It is refused if it writes a key that it does not declare, and that may have changed since. */
+  isLeftBehind?: boolean | undefined;
 }
 
 /** How a front end's settings apply to the searches of one connection. */
@@ -717,6 +727,8 @@ function createBasePlaceholderRequest(): PlaceholderRequest {
     areAllSent: false,
     isOver: false,
     deadlineMs: undefined,
+    isWide: false,
+    givesWay: false,
   };
 }
 
@@ -745,6 +757,12 @@ export const PlaceholderRequest = {
     }
     if (message.deadlineMs !== undefined) {
       writer.uint32(65).double(message.deadlineMs);
+    }
+    if (message.isWide !== false) {
+      writer.uint32(72).bool(message.isWide);
+    }
+    if (message.givesWay !== false) {
+      writer.uint32(80).bool(message.givesWay);
     }
     return writer;
   },
@@ -812,6 +830,20 @@ export const PlaceholderRequest = {
           }
 
           message.deadlineMs = reader.double();
+          continue;
+        case 9:
+          if (tag !== 72) {
+            break;
+          }
+
+          message.isWide = reader.bool();
+          continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+
+          message.givesWay = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -1896,6 +1928,7 @@ function createBaseRedisUnit(): RedisUnit {
     hasPlaceholder: undefined,
     endsPlaceholder: undefined,
     typeDefaults: undefined,
+    isLeftBehind: undefined,
   };
 }
 
@@ -1981,6 +2014,9 @@ export const RedisUnit = {
     }
     if (message.typeDefaults !== undefined) {
       TypeDefaults.encode(message.typeDefaults, writer.uint32(586).fork()).ldelim();
+    }
+    if (message.isLeftBehind !== undefined) {
+      writer.uint32(632).bool(message.isLeftBehind);
     }
     return writer;
   },
@@ -2183,6 +2219,13 @@ export const RedisUnit = {
           }
 
           message.typeDefaults = TypeDefaults.decode(reader, reader.uint32(), message.typeDefaults);
+          continue;
+        case 79:
+          if (tag !== 632) {
+            break;
+          }
+
+          message.isLeftBehind = reader.bool();
           continue;
       }
       reader.skip(tag);

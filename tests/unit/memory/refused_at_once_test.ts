@@ -1,0 +1,73 @@
+/** A command whose input alone exceeds the memory of one command is refused before it has read that input. */
+
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { commandBytesMax } from "../../../core/platform/memory/sizes.ts";
+import { RunRows } from "../../../core/txn/execution/run_rows.ts";
+import { Run } from "../../../core/txn/execution/run.ts";
+import { WorkerPool } from "../../../core/txn/worker/pool.ts";
+import { world } from "../router/world.ts";
+import { observe } from "../txn/spies.ts";
+
+/** Far less than under any real budget, so that small collections exceed it. */
+const BYTES_MAX = 2 << 20;
+const ELEMENT_BYTES = 10_000;
+const COUNT = Math.ceil(1.2 * BYTES_MAX / ELEMENT_BYTES);
+const ELEMENTS = Array.from({ length: COUNT }, (_, i) => `${i}:`.padEnd(ELEMENT_BYTES, "x"));
+
+async function limitedWorld(msn: number) {
+  const base = await world({ msn });
+  const send = (...words: string[]) => base.run(base.connect().send("", { calls: [words] }));
+  const counts = { pages: 0, workers: 0 };
+  const spies = new DisposableStack();
+  spies.use(observe(Run.prototype, "spend", ({ limits }) => {
+    if (limits.commandBytesMax === commandBytesMax(undefined)) {
+      Object.assign(limits, { commandBytesMax: BYTES_MAX });
+    }
+  }));
+  spies.use(observe(RunRows.prototype, "readPage", () => counts.pages++));
+  spies.use(observe(WorkerPool.prototype, "take", () => counts.workers++));
+  return { ...base, send, counts, [Symbol.dispose]: () => spies.dispose() };
+}
+
+for (const msn of [1, 13]) {
+  Deno.test(`refused at once: commands that would hold a whole collection, with an MSN of ${msn}`, async () => {
+    using w = await limitedWorld(msn);
+    await w.send("rpush", "list", ...ELEMENTS);
+    await w.send("sadd", "set", ...ELEMENTS);
+    await w.send("hset", "hash", ...ELEMENTS.flatMap((element, i) => [`${i}`, element]));
+    await w.send("zadd", "zset", ...ELEMENTS.flatMap((element, i) => [`${i}`, element]));
+    for (const element of ELEMENTS) await w.send("xadd", "stream", "*", "field", element);
+    const commands = [
+      ...[
+        "copy list new",
+        "copy zset new",
+        "sort list alpha store new",
+        "sort set alpha",
+        `rpop list ${COUNT}`,
+      ],
+      ...["lrange list 0 -1", "smembers set", "hgetall hash", "zrange zset 0 -1", "xrange stream - +"],
+      ...["sunionstore new set", "zunionstore new 1 zset", "zrangestore new zset 0 -1"],
+    ];
+    for (const command of commands) {
+      Object.assign(w.counts, { pages: 0, workers: 0 });
+      assertMatch(await w.call(command), /^OOM .* more than the 2 MiB that one may take/, command);
+      assert(w.counts.pages < COUNT / 4 && w.counts.workers === 0, `${command}: ${JSON.stringify(w.counts)}`);
+    }
+    assertEquals(await w.call("exists new; llen list"), `0; ${COUNT}`);
+  });
+}
+
+Deno.test("refused at once: no command whose input fits, although a guess says otherwise", async () => {
+  using w = await limitedWorld(1);
+  await w.send("rpush", "list", ...ELEMENTS);
+  const fitting = Math.floor(0.95 * BYTES_MAX / ELEMENT_BYTES);
+  assertEquals((await w.call(`lrange list 1 ${fitting}`)).split(":").length - 1, fitting);
+  await w.send(
+    "rpush",
+    "uneven",
+    ...Array(100).fill("short"),
+    "x".repeat(BYTES_MAX / 4),
+    ...Array(100).fill("short"),
+  );
+  assertEquals(await w.call("copy uneven new"), "1");
+});
