@@ -16,6 +16,16 @@ export interface Trial {
 
 export type TrialOf = (elements: readonly string[]) => Trial;
 
+export interface Input {
+  readonly count: number;
+  readonly elementBytes: number;
+}
+
+/** Returns distinct elements, in an order that is not their own. */
+export function elementsOf({ count, elementBytes }: Input): string[] {
+  return Array.from({ length: count }, (_, i) => `${i * 7919 % 1_000_003}:`.padEnd(elementBytes, "x"));
+}
+
 /** The most bytes, and the most elements, in one command that only makes input. */
 const FILL = { bytes: 256 << 10, elements: 1000 };
 
@@ -76,8 +86,10 @@ function document(text: string): Trial {
 export const FAMILIES: Readonly<Record<string, Readonly<Record<string, TrialOf>>>> = {
   lists: {
     rpush: (all) => ({ commands: [["rpush", "to", ...all]], after: lines("lrange to 0 -1") }),
+    lpush: (all) => ({ commands: [["lpush", "to", ...all]], after: lines("lrange to 0 -1") }),
     lrange: onList("lrange from 0 -1"),
     lpop: onList((all) => lines(`lpop from ${all.length}`)),
+    lmpop: onList((all) => lines(`lmpop 2 absent from right count ${all.length}`)),
     lpos: onList((all) => [["lpos", "from", all.at(-1)!]]),
     lrem: onList((all) => [["lrem", "from", "1", all.at(-1)!]]),
     copy: onList("copy from to"),
@@ -94,6 +106,7 @@ export const FAMILIES: Readonly<Record<string, Readonly<Record<string, TrialOf>>
   zsets: {
     zadd: (all) => ({ commands: [["zadd", "to", ...all.flatMap(scored)]], after: lines("zrange to 0 -1") }),
     zrem: onSortedSet((all) => [["zrem", "from", ...all]]),
+    zmscore: onSortedSet((all) => [["zmscore", "from", "absent", ...all]]),
     zrange: onSortedSet("zrange from 0 -1 withscores"),
     zremrangebyrank: onSortedSet("zremrangebyrank from 1 -1"),
     zrangestore: onSortedSet("zrangestore to from 0 -1"),
@@ -128,6 +141,12 @@ export const FAMILIES: Readonly<Record<string, Readonly<Record<string, TrialOf>>
       commands: [["set", "to", all[0]!], ["setrange", "to", "1", all.slice(1).join("")]],
       after: lines("get to"),
     }),
+    append: (all) => ({
+      commands: [["set", "to", "x"], ["append", "to", all.join("")]],
+      after: lines("get to"),
+    }),
+    get: onString("get from"),
+    getrange: onString("getrange from 1 -2"),
     getdel: onString("getdel from"),
     bitcount: onString("bitcount from"),
     bitop: onString("bitop not to from"),
@@ -138,6 +157,7 @@ export const FAMILIES: Readonly<Record<string, Readonly<Record<string, TrialOf>>
       commands: [["geoadd", "to", ...all.flatMap(placed)]],
       after: lines("zrange to 0 -1"),
     }),
+    geohash: onPlaces((all) => [["geohash", "from", ...all]]),
     geosearch: (all) => ({
       ...onPlaces("geosearch from fromlonlat 0 0 byradius 500 km")(all),
       isUnordered: true,
@@ -150,6 +170,9 @@ export const FAMILIES: Readonly<Record<string, Readonly<Record<string, TrialOf>>
   },
   keys: {
     mset: (all) => ({ commands: [["mset", ...all.flatMap(named)]], after: [["mget", ...names(all)]] }),
+    msetnx: (all) => ({ commands: [["msetnx", ...all.flatMap(named)]], after: [["mget", ...names(all)]] }),
+    exists: onKeys((all) => [["exists", ...names(all)]]),
+    keys: (all) => ({ ...onKeys("keys k*")(all), isUnordered: true }),
     mget: onKeys((all) => [["mget", ...names(all)]]),
     del: onKeys((all) => [["del", ...names(all)]]),
   },
@@ -163,6 +186,7 @@ export const FAMILIES: Readonly<Record<string, Readonly<Record<string, TrialOf>>
       after: [["mget", ...names(all)]],
     }),
     gets: onKeys((all) => multi(names(all).map((key) => ["get", key]))),
+    del: onKeys((all) => multi([["del", ...names(all)], ["set", "k0", "again"]])),
     scratch: onList(() => multi(lines("copy from to", "copy from other", "del to other"))),
   },
   scripts: {

@@ -1,102 +1,204 @@
 /** The constants at which a command, a record, a queue or a transfer takes another path. All come from the source. */
 
-import { IN_FLIGHT_MAX } from "../../../core/frontend/flow/in_flight.ts";
-import { REPLY_BYTES_MAX } from "../../../core/keyspace/context.ts";
+import * as bundle from "../../../core/frontend/bundle.ts";
+import * as databases from "../../../core/frontend/commands/databases.ts";
+import * as transactions from "../../../core/frontend/commands/transactions.ts";
+import * as inFlight from "../../../core/frontend/flow/in_flight.ts";
+import * as readAhead from "../../../core/frontend/flow/read_ahead.ts";
+import * as limits from "../../../core/frontend/limits.ts";
+import * as output from "../../../core/frontend/output.ts";
+import * as parser from "../../../core/frontend/parser.ts";
+import * as context from "../../../core/keyspace/context.ts";
+import * as streamParser from "../../../core/keyspace/json/stream_parser.ts";
+import * as pace from "../../../core/keyspace/pace.ts";
+import * as candidates from "../../../core/keyspace/redis/geo/candidates.ts";
+import * as lists from "../../../core/keyspace/redis/lists/list.ts";
+import * as strings from "../../../core/keyspace/redis/strings/value.ts";
 import * as unit from "../../../core/keyspace/redis/unit.ts";
-import * as values from "../../../core/keyspace/thresholds.ts";
-import { LISTED_MAX } from "../../../core/keyspace/tree/member_map.ts";
-import { PAGE_BYTES } from "../../../core/keyspace/tree/page.ts";
-import { BULK_MIN, LOOKAHEAD_MAX, SKIMMED_LOOKAHEAD_MIN } from "../../../core/keyspace/tree/tree.ts";
-import { PART_BYTES } from "../../../core/node/redis/send_buffer.ts";
+import * as valueSizes from "../../../core/keyspace/thresholds.ts";
+import * as memberMap from "../../../core/keyspace/tree/member_map.ts";
+import * as page from "../../../core/keyspace/tree/page.ts";
+import * as pages from "../../../core/keyspace/tree/pages.ts";
+import * as tree from "../../../core/keyspace/tree/tree.ts";
+import * as sendBuffer from "../../../core/node/redis/send_buffer.ts";
+import * as link from "../../../core/replication/link.ts";
+import * as batch from "../../../core/router/batch.ts";
+import * as directReads from "../../../core/router/direct_reads.ts";
+import * as pendingUnit from "../../../core/router/pending_unit.ts";
+import * as unconfirmedReads from "../../../core/router/unconfirmed_reads.ts";
+import * as messages from "../../../core/rpc/messages.ts";
+import * as rowCache from "../../../core/storage/entries/row_cache.ts";
+import * as groupCommit from "../../../core/storage/log/group_commit.ts";
+import * as record from "../../../core/storage/log/record.ts";
+import * as grantor from "../../../core/txn/delegation/grantor.ts";
+import * as holding from "../../../core/txn/delegation/holding.ts";
+import * as slotChannel from "../../../core/txn/delegation/slot_channel.ts";
+import * as fetches from "../../../core/txn/execution/fetches.ts";
+import * as overflow from "../../../core/txn/execution/overflow.ts";
+import * as peeker from "../../../core/txn/execution/peeker.ts";
+import * as runDatabases from "../../../core/txn/execution/run_databases.ts";
+import * as runFuel from "../../../core/txn/execution/run_fuel.ts";
+import * as runMemory from "../../../core/txn/execution/run_memory.ts";
+import * as runMisses from "../../../core/txn/execution/run_misses.ts";
+import * as runSize from "../../../core/txn/execution/run_size.ts";
+import * as largeSizes from "../../../core/txn/execution/thresholds.ts";
+import * as batchPeeker from "../../../core/txn/peeks/batch_peeker.ts";
+import * as preload from "../../../core/txn/peeks/preload.ts";
+import * as slot from "../../../core/txn/slot.ts";
+import * as pieceRunner from "../../../core/txn/staged/piece_runner.ts";
+import * as prefixes from "../../../core/txn/worker/prefixes.ts";
 import { defaultConfig } from "../../../core/platform/config.ts";
-import { WINDOW_BYTES } from "../../../core/replication/link.ts";
-import { BATCH_BYTES } from "../../../core/router/batch.ts";
-import { DIRECT_WORDS_MAX } from "../../../core/router/direct_reads.ts";
-import { DIRECT_BYTES_MAX, SHORT_MULTI_COMMANDS_MAX } from "../../../core/router/pending_unit.ts";
-import { EXCHANGE_BYTES } from "../../../core/txn/delegation/holding.ts";
-import { FETCHED_BYTES_MAX } from "../../../core/txn/execution/fetches.ts";
-import { OVERFLOW_BYTES_MAX } from "../../../core/txn/execution/overflow.ts";
-import { SHORT_KEYS_MAX } from "../../../core/txn/execution/peeker.ts";
-import * as fuel from "../../../core/txn/execution/run_fuel.ts";
-import { SMALL_REPLY_BYTES } from "../../../core/txn/execution/run_memory.ts";
-import { MANY_NAMES, SLICED_KEYS_MAX } from "../../../core/txn/execution/run_misses.ts";
-import {
-  OVERLAY_BYTES_MAX,
-  RECORD_BYTES_MAX,
-  RECORD_ROWS_MAX,
-} from "../../../core/txn/execution/run_size.ts";
-import { finishedBytesMax, finishedRowsMax, partSizeOf } from "../../../core/txn/execution/thresholds.ts";
-import { RESULT_BYTES_MAX } from "../../../core/txn/staged/piece_runner.ts";
-import { DECLARED_MAX } from "../../../core/txn/worker/prefixes.ts";
 
 const config = defaultConfig();
+/** A setting that lowers the largest thresholds to a quarter, so that trials reach them in seconds. */
+export const LOWERED = { largeRows: config.largeRows / 2 };
 
-/** The thresholds, by the quantity that each is compared with. A comment says what happens beyond it. */
-export const THRESHOLDS = {
-  /** The size of one element. */
-  elementBytes: {
-    PAGE_BYTES, // It has a page of its own.
-    jsonTextBytesMax: values.jsonTextBytesMax(config.pieceBytes), // JSON is stored item by item.
-    rewrittenBytesMax: values.rewrittenBytesMax(config.pieceBytes), // A changed string is paged.
-    wholePageBytesMax: values.wholePageBytesMax(config.pieceBytes), // Its page is stored in pieces.
-    flatBytesMax: values.flatBytesMax(config.pieceBytes), // Any string is paged.
-  },
-  /** The number of elements. */
-  elements: {
-    BULK_MIN, // A tree is changed in bulk.
-    BUNDLED_MAX: unit.BUNDLED_MAX, // A pipeline needs a second bundle.
-    LISTED_MAX, // A set or hash is hashed.
-    DIRECT_WORDS_MAX, // A read needs a batch.
-    IN_FLIGHT_MAX, // A pipeline waits for its replies.
-    SKIMMED_LOOKAHEAD_MIN, // A search skims leaves.
-    SHORT_MULTI_COMMANDS_MAX, // A MULTI is long from the start.
-    ORDINARY_WORDS_MAX: unit.ORDINARY_WORDS_MAX, // An upload is decoded by a worker.
-    LOOKAHEAD_MAX, // A scan looks no further ahead.
-  },
-  /** The number of keys that a unit uses. */
-  keys: {
-    MANY_NAMES, // A unit that needs grants is long.
-    DECLARED_MAX, // A large unit locks a prefix.
-    SHORT_KEYS_MAX, // A read that peeks is long.
-    SLICED_KEYS_MAX, // The unit goes to a worker.
-  },
-  /** The size of a unit's words. */
-  requestBytes: {
-    DIRECT_BYTES_MAX, // It leaves the direct path.
-    BATCH_BYTES, // It fills a batch.
-    REQUEST_BYTES_MAX: unit.REQUEST_BYTES_MAX, // It is uploaded in parts.
-    ORDINARY_BYTES_MAX: unit.ORDINARY_BYTES_MAX, // It is decoded by a worker.
-  },
-  /** The size of a unit's reply. */
-  replyBytes: {
-    SMALL_REPLY_BYTES, // It needs room in the memory budget.
-    PART_BYTES, // It is sent in parts.
-    RESULT_BYTES_MAX, // A unit in pieces goes to a worker.
-    REPLY_BYTES_MAX, // The unit goes to a worker.
-  },
-  /** The number of keys and pages that a unit changes. */
-  changedRows: {
-    partRows: partSizeOf(config).partRows, // A large unit needs a second part.
-    RECORD_ROWS_MAX, // The unit is staged.
-    finishedRowsMax: finishedRowsMax(config), // The unit goes to a worker.
-  },
-  /** The size of the rows that a unit changes. */
-  changedBytes: {
-    EXCHANGE_BYTES, // A write-back needs a second exchange.
-    RECORD_BYTES_MAX, // The unit needs overflow records, or is staged.
-    WINDOW_BYTES, // Replication waits for acknowledgements.
-    OVERFLOW_BYTES_MAX, // The unit is staged.
-    OVERLAY_BYTES_MAX, // A unit with keys of other slots is stopped, and goes to a worker.
-    FETCHED_BYTES_MAX, // So is one that copies this much from another slot.
-    finishedBytesMax: finishedBytesMax(config), // Any unit goes to a worker.
-  },
-  /** A unit's work. */
-  fuel: {
-    BATCH_FUEL: fuel.BATCH_FUEL, // It fills a batch.
-    SHORT_FUEL_MAX: fuel.SHORT_FUEL_MAX, // It runs in slices.
-    MOVABLE_STEP_FUEL_MAX: fuel.MOVABLE_STEP_FUEL_MAX, // It goes to a worker, unless it can pause.
-    UNIT_FUEL_MAX: fuel.UNIT_FUEL_MAX, // It needs leave to go on.
-  },
-} as const satisfies Record<string, Record<string, number>>;
+/**
+ * What a threshold is compared with: the size of one element, the number of elements, the number of keys that a unit
+ * uses, the size of its words or of its reply, the number or the size of the rows that it changes, or its work.
+ */
+export type Quantity =
+  | "elementBytes"
+  | "elements"
+  | "keys"
+  | "requestBytes"
+  | "replyBytes"
+  | "changedRows"
+  | "changedBytes"
+  | "fuel";
 
-export type Quantity = keyof typeof THRESHOLDS;
+/** The clusters in which a threshold has an effect. `lowered` is a single slot with {@link LOWERED}. */
+export type Scope = "anywhere" | "oneSlot" | "manySlots" | "twoNodes" | "twoReplicas" | "lowered";
+
+/** The thresholds, by scope and quantity. A comment says what happens beyond one. */
+export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, number>>>> = {
+  anywhere: {
+    elementBytes: {
+      LISTED_BYTES_MAX: memberMap.LISTED_BYTES_MAX, // A set or hash is hashed.
+      PAGE_BYTES: page.PAGE_BYTES, // It fills a page.
+      MEMBER_BYTES_MAX: bundle.MEMBER_BYTES_MAX, // Its command joins no bundle.
+      COPIED_BYTES_MAX: rowCache.COPIED_BYTES_MAX, // The cache does not copy it.
+      BRIEF_BYTES_MAX: slot.BRIEF_BYTES_MAX, // A brief read leaves it out.
+      wideLeafBytesMax: valueSizes.wideLeafBytesMax(config.pieceBytes), // It fills a wide leaf.
+      jsonTextBytesMax: valueSizes.jsonTextBytesMax(config.pieceBytes), // JSON is stored item by item.
+      rewrittenBytesMax: valueSizes.rewrittenBytesMax(config.pieceBytes), // A changed string is paged.
+      SHORT_BYTES_MAX: streamParser.SHORT_BYTES_MAX, // JSON is parsed item by item.
+      ROOT_BYTES_MAX: tree.ROOT_BYTES_MAX, // As a separator, it moves the root out of the key's row.
+      AT_ONCE_BYTES_MAX: strings.AT_ONCE_BYTES_MAX, // A paged string is read and written in steps.
+      PIECE_BYTES: parser.PIECE_BYTES, // It is received in pieces.
+      wholePageBytesMax: valueSizes.wholePageBytesMax(config.pieceBytes), // Its page is stored in pieces.
+      flatBytesMax: valueSizes.flatBytesMax(config.pieceBytes), // Any string is paged.
+    },
+    elements: {
+      BULK_MIN: tree.BULK_MIN, // A tree is changed in bulk.
+      MEMBER_WORDS_MAX: bundle.MEMBER_WORDS_MAX, // A command joins no bundle.
+      WIDE_LEAF_ENTRIES: page.WIDE_LEAF.entries, // A wide leaf is split.
+      BUNDLED_MAX: unit.BUNDLED_MAX, // A pipeline needs a second bundle.
+      PRESIZED_WORDS_MAX: parser.PRESIZED_WORDS_MAX, // The array of a request's words grows.
+      READ_WHOLE_MAX: candidates.READ_WHOLE_MAX, // A search divides a cell.
+      LISTED_MAX: memberMap.LISTED_MAX, // A set or hash is hashed.
+      DIRECT_WORDS_MAX: directReads.DIRECT_WORDS_MAX, // A read needs a batch.
+      LOOSE_REPLIES_MAX: output.LOOSE_REPLIES_MAX, // Waiting replies are joined.
+      IN_FLIGHT_MAX: inFlight.IN_FLIGHT_MAX, // A pipeline waits for its replies.
+      UNITS_MAX: unit.UNITS_MAX, // A pipeline needs a second batch.
+      SKIMMED_LOOKAHEAD_MIN: tree.SKIMMED_LOOKAHEAD_MIN, // A search skims leaves.
+      PUSHED_STEP_ELEMENTS: lists.PUSHED_STEP.elements, // A push takes steps.
+      SHORT_MULTI_COMMANDS_MAX: pendingUnit.SHORT_MULTI_COMMANDS_MAX, // A MULTI is long from the start.
+      TURN_COMMANDS: unit.TURN_COMMANDS, // A MULTI's replies are decoded in steps.
+      ORDINARY_WORDS_MAX: unit.ORDINARY_WORDS_MAX, // An upload is decoded by a worker.
+      LOOKAHEAD_MAX: tree.LOOKAHEAD_MAX, // A scan looks no further ahead.
+    },
+    keys: {
+      UNSORTED_MAX: runDatabases.UNSORTED_MAX, // A listing builds the sorted index.
+      PAGE_KEYS: databases.PAGE_KEYS, // A listing needs a second request.
+      KEYS_MAX: runDatabases.KEYS_MAX, // A unit that lists them is large.
+      SLICED_KEYS_MAX: runMisses.SLICED_KEYS_MAX, // The unit is large.
+    },
+    requestBytes: {
+      SMALL_BYTES: limits.SMALL_BYTES, // It counts against the limit of all connections.
+      PUSHED_STEP_BYTES: lists.PUSHED_STEP.bytes, // A push takes steps.
+      DIRECT_BYTES_MAX: pendingUnit.DIRECT_BYTES_MAX, // It leaves the direct path.
+      ROUTER_BATCH_BYTES: batch.BATCH_BYTES, // It fills a batch.
+      IN_FLIGHT_BYTES_MAX: inFlight.IN_FLIGHT_BYTES_MAX, // A pipeline waits for its replies.
+      READ_AHEAD_BYTES: readAhead.READ_AHEAD_BYTES, // Its connection stops reading.
+      REQUEST_BYTES_MAX: unit.REQUEST_BYTES_MAX, // It is uploaded in parts.
+      ORDINARY_BYTES_MAX: unit.ORDINARY_BYTES_MAX, // It is decoded by a worker.
+    },
+    replyBytes: {
+      SMALL_REPLY_BYTES: runMemory.SMALL_REPLY_BYTES, // It needs room in the memory budget.
+      WRITE_BYTES: output.WRITE_BYTES, // It takes several writes to the socket.
+      EXPECTED_REPLY_BYTES_MAX: bundle.EXPECTED_REPLY_BYTES_MAX, // A bundle of reads ends.
+      MESSAGE_BYTES: sendBuffer.MESSAGE_BYTES, // It fills a message to the front end.
+      PART_BYTES: sendBuffer.PART_BYTES, // It is sent in parts.
+      JOINED_BYTES_MAX: transactions.JOINED_BYTES_MAX, // The replies of a MULTI stay apart.
+      UNCONFIRMED_READS_REPLY_BYTES_MAX: unconfirmedReads.REPLY_BYTES_MAX, // Further reads need a batch.
+      TURN_BYTES: sendBuffer.TURN_BYTES, // Sending it takes several turns.
+      REPLY_BYTES_MAX: context.REPLY_BYTES_MAX, // The unit goes to a worker.
+    },
+    changedRows: {
+      WRITTEN_PER_STEP: pages.WRITTEN_PER_STEP, // Pages are written in steps.
+      partRows: largeSizes.partSizeOf(config).partRows, // A large unit needs a second part.
+      RECORD_ROWS_MAX: runSize.RECORD_ROWS_MAX, // The unit is staged.
+    },
+    changedBytes: {
+      SLAB_BYTES: record.SLAB_BYTES, // The record outgrows a slab.
+      RECORD_BYTES_MAX: runSize.RECORD_BYTES_MAX, // The unit needs overflow records, or is staged.
+      KEPT_BUFFER_BYTES: groupCommit.KEPT_BUFFER_BYTES, // The log's buffer is not kept.
+      OVERFLOW_BYTES_MAX: overflow.OVERFLOW_BYTES_MAX, // The unit is staged.
+    },
+    fuel: {
+      BATCH_FUEL: runFuel.BATCH_FUEL, // It fills a batch.
+      AT_ONCE_FUEL_MAX: pace.AT_ONCE_FUEL_MAX, // A command on many keys or members takes steps.
+      SHORT_FUEL_MAX: runFuel.SHORT_FUEL_MAX, // It runs in slices.
+      PIPELINE_FUEL: runFuel.PIPELINE_FUEL, // A pipeline is cut.
+      MOVABLE_STEP_FUEL_MAX: runFuel.MOVABLE_STEP_FUEL_MAX, // It goes to a worker, unless it can pause.
+      UNIT_FUEL_MAX: runFuel.UNIT_FUEL_MAX, // It needs leave to go on.
+    },
+  },
+  oneSlot: {
+    replyBytes: {
+      RESULT_BYTES_MAX: pieceRunner.RESULT_BYTES_MAX, // A unit in pieces goes to a worker.
+    },
+  },
+  manySlots: {
+    keys: {
+      MANY_NAMES: runMisses.MANY_NAMES, // A unit that needs grants is long.
+      DECLARED_MAX: prefixes.DECLARED_MAX, // A large unit locks a prefix.
+      SHORT_KEYS_MAX: peeker.SHORT_KEYS_MAX, // A read that peeks is long.
+    },
+    changedBytes: {
+      BACKLOG_BYTES_MAX: holding.BACKLOG_BYTES_MAX, // Later writers wait for the write-back.
+      EXCHANGE_BYTES: holding.EXCHANGE_BYTES, // A write-back needs a second exchange.
+      OVERLAY_BYTES_MAX: runSize.OVERLAY_BYTES_MAX, // A unit with keys of other slots is stopped.
+    },
+  },
+  twoNodes: {
+    replyBytes: {
+      CARRIED_BYTES_MAX: batchPeeker.CARRIED_BYTES_MAX, // A pipelined read moves to its key's slot.
+      LARGE_BYTES_MAX: preload.LARGE_BYTES_MAX, // A preload leaves long values out.
+      PRELOAD_REPLY_BYTES_MAX: preload.REPLY_BYTES_MAX, // A preload ends.
+      MESSAGES_WINDOW_BYTES: messages.WINDOW_BYTES, // A stream waits for its window.
+    },
+    changedBytes: {
+      FRAME_BYTES: slotChannel.FRAME_BYTES, // A message has a frame of its own.
+      FETCHED_BYTES: grantor.FETCHED_BYTES, // A copy needs a second fetch.
+      WAITING_BYTES_MAX: slotChannel.WAITING_BYTES_MAX, // Messages for a blocked stream are dropped.
+      FETCHED_BYTES_MAX: fetches.FETCHED_BYTES_MAX, // A unit that copies this much goes to a worker.
+    },
+  },
+  twoReplicas: {
+    changedBytes: {
+      BACKLOG_BYTES: link.BACKLOG_BYTES, // Heartbeats take the bypass.
+      LINK_BATCH_BYTES: link.BATCH_BYTES, // Replication needs a second batch.
+      LINK_WINDOW_BYTES: link.WINDOW_BYTES, // Replication waits for acknowledgements.
+    },
+  },
+  lowered: {
+    changedRows: {
+      finishedRowsMax: largeSizes.finishedRowsMax(LOWERED), // The unit goes to a worker.
+    },
+    changedBytes: {
+      finishedBytesMax: largeSizes.finishedBytesMax(LOWERED), // The unit goes to a worker.
+    },
+  },
+};

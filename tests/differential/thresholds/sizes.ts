@@ -5,33 +5,40 @@ import { RunFuel } from "../../../core/txn/execution/run_fuel.ts";
 import { Run } from "../../../core/txn/execution/run.ts";
 import { world } from "../../unit/router/world.ts";
 import { observe } from "../../unit/txn/spies.ts";
-import type { Commands, TrialOf } from "./families.ts";
+import { type Commands, elementsOf, type Input, type TrialOf } from "./families.ts";
 import type { Quantity } from "./list.ts";
 
 /** The largest input that is tried. */
-const INPUT = { elementsMax: 400_000, bytesMax: 300 << 20 };
+const INPUT = { elementsMax: 400_000, bytesMax: 100 << 20 };
 /** The size of the input that is measured. */
-const SAMPLE = { elementsMax: 1000, bytesMax: 2 << 20 };
+const SAMPLE = { elementsMax: 1000, bytesMax: 1 << 20 };
 /** The share by which an input lies below or above a threshold that it reaches only by an estimate. */
 const MARGIN = 0.04;
 /** A command whose quantity is no more than this for the whole sample does not grow with its input. */
 const CONSTANT_MAX = 4;
+/** The large input for a threshold of an element's size has this many elements, within this many bytes. */
+const MANY_ELEMENTS = { count: 20, bytes: 6 << 20 };
+/** More than an element's page or request adds to it. */
+const OVERHEAD_BYTES = 48;
+/** Handling an element costs about as much as handling this many bytes. */
+const ELEMENT_WEIGHT = 300;
 
-export interface Input {
-  readonly count: number;
-  readonly elementBytes: number;
-}
+/** Whether a trial has small or large elements, or else few or many of a given size. */
+export type Scale = "small" | "large";
 
 type Quantities = Record<Exclude<Quantity, "elementBytes">, number>;
 
-/** Returns distinct elements, in an order that is not their own. */
-export function elementsOf({ count, elementBytes }: Input): string[] {
-  return Array.from({ length: count }, (_, i) => `${i * 7919 % 1_000_003}:`.padEnd(elementBytes, "x"));
+/** Returns the inputs whose elements are just below, at and above this size, with their overhead in a page or without. */
+export function inputsOfElementBytes(bytes: number, scale: Scale): Input[] {
+  const count = scale === "small"
+    ? 1
+    : Math.min(MANY_ELEMENTS.count, Math.floor(MANY_ELEMENTS.bytes / bytes));
+  return [bytes - OVERHEAD_BYTES, bytes, bytes + 1].map((elementBytes) => ({ count, elementBytes }));
 }
 
-/** Returns the inputs whose elements are just below, at and above this size. */
-export function inputsOfElementBytes(bytes: number, count: number): Input[] {
-  return [bytes - 1, bytes, bytes + 1].map((elementBytes) => ({ count, elementBytes }));
+/** Estimates what a trial with this input costs, in bytes. */
+export function weightOf({ count, elementBytes }: Input): number {
+  return count * (elementBytes + ELEMENT_WEIGHT);
 }
 
 export class Sizes {
@@ -65,6 +72,12 @@ export class Sizes {
       return undefined;
     }
     return [count - margin, count, most].map((count) => ({ count, elementBytes }));
+  }
+
+  /** Whether the trial's commands change anything, so that a Redis passes them on to its replicas. */
+  async writes(trialOf: TrialOf): Promise<boolean> {
+    const [known] = this.#samples.get(trialOf)?.values() ?? [];
+    return (known ?? await this.#measure(trialOf, { count: 20, elementBytes: 16 })).changedRows > 0;
   }
 
   async #sample(trialOf: TrialOf, elementBytes: number): Promise<Quantities> {
