@@ -6,27 +6,22 @@
 
 import { TempDirectory } from "../e2e/harness/process.ts";
 import { readFlags } from "../runner/driver.ts";
-import { listOf, positive, text, UsageError } from "../runner/flags.ts";
-import { PROJECT } from "../runner/jobs.ts";
+import { positive, text, UsageError } from "../runner/flags.ts";
+import { AGAINST, AGAINST_NOTE, storesOf } from "./against.ts";
 import { forum } from "./applications/forum.ts";
 import { measure, prime, type Result } from "./applications/measure.ts";
 import { queue } from "./applications/queue.ts";
 import { spamFilter } from "./applications/spam_filter.ts";
 import { comparisonTable, costTable, timeoutTable } from "./applications/tables.ts";
-import { buildChosen } from "./binary.ts";
-import { subjectOf } from "./meter/subjects.ts";
 import { hardware } from "./report.ts";
 import { interruption } from "./signals.ts";
-import { pairOf, type Store } from "./sweep/standalone_server.ts";
+import type { Store } from "./sweep/standalone_server.ts";
 
 const { only, scale, against } = readFlags({
   only: text("the rows whose titles match, such as forum or search", "REGEX"),
   scale: positive("multiplies the sizes of the queue's backlogs", 1),
-  against: listOf(
-    text("also measure these: a commit, a checkout, a packed kv or a redis-server", "OTHER"),
-    undefined,
-  ),
-}, "Beside a commit or a checkout, this version runs from its source too.");
+  against: AGAINST,
+}, AGAINST_NOTE);
 
 async function resultsOf(stores: readonly Store[]): Promise<Result[]> {
   const results: Result[] = [];
@@ -41,15 +36,10 @@ async function resultsOf(stores: readonly Store[]): Promise<Result[]> {
   return results;
 }
 
-const [chosen, redis] = pairOf(undefined);
 await using scratch = await TempDirectory.make();
 await using running = new AsyncDisposableStack();
-const others: Store[] = [];
-for (const name of new Set(against)) others.push(await subjectOf(name, scratch.path));
-const isFromSource = others.some(({ program }) => program?.endsWith("/scripts/kv"));
-if (!isFromSource) buildChosen();
-const ours = isFromSource ? { ...chosen, program: `${PROJECT}/scripts/kv` } : chosen;
-const stores = [ours, redis, ...others];
+const stores = await storesOf(against, scratch.path);
+const [, redis, ...others] = stores;
 const results = await Promise.race([resultsOf(stores), interruption()]);
 const tables = [
   costTable(results),

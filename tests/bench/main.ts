@@ -13,6 +13,10 @@ await drive("bench", {
     about: "a forum, a spam filter and a queue's bulk operations, beside Redis, cold and warm",
     run: () => import("./applications.ts"),
   },
+  width: {
+    about: "the CPU time of idle servers, connections, streams, scans, the native client and the shell",
+    run: () => import("./width.ts"),
+  },
   meter: {
     about: "the instructions or the CPU time of a command, finely enough to see 1 %",
     run: () => import("./meter/main.ts"),
@@ -41,6 +45,10 @@ await drive("bench", {
     about: "what confirmed reads cost on three machines, beside leased ones",
     run: () => import("./confirmations.ts"),
   },
+  coordination: {
+    about: "locks, elections and sessions of the native client, beside etcd",
+    run: () => import("./coordination.ts"),
+  },
   growth: {
     about: "what ten times the keys, members, bytes or connections cost",
     run: () => import("./growth.ts"),
@@ -48,6 +56,10 @@ await drive("bench", {
   cliffs: {
     about: "every command with a large input: its CPU time beside Redis', and how long it delays others",
     run: () => import("./cliffs.ts"),
+  },
+  doubling: {
+    about: "each family of commands with twice the input, again and again: the CPU time of each step",
+    run: () => import("./doubling.ts"),
   },
   search: {
     about: "building indexes, searches and indexed writes, and other clients' waits",

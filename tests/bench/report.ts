@@ -7,6 +7,15 @@ export function rounded(value: number): string {
   return value.toLocaleString("en-US", { maximumSignificantDigits: 3 });
 }
 
+/** With two significant digits, or empty if a figure is missing. */
+export function ratio(ours: number | undefined, theirs: number | undefined): string {
+  if (ours === undefined || theirs === undefined) return "";
+  return (ours / theirs).toLocaleString("en-US", {
+    minimumSignificantDigits: 2,
+    maximumSignificantDigits: 2,
+  });
+}
+
 /** The columns after the first `textColumns` are aligned to the right. */
 export function markdownTable(
   head: readonly string[],

@@ -1,7 +1,7 @@
 /** Runs an application on several stores. They start on the same dump, and take turns with the same operations. */
 
-import { setTimeout as sleep } from "node:timers/promises";
 import { SeededRandom } from "../../sim/world/random.ts";
+import { cpuMsWhenIdle } from "../idle.ts";
 import { cpuUs } from "../meter/libc.ts";
 import { StandaloneServer, type Store } from "../sweep/standalone_server.ts";
 import { encode, type Encoded, Pipeline } from "../sweep/pipeline.ts";
@@ -31,8 +31,6 @@ interface Round {
   readonly waitMs: number;
 }
 
-/** A server is idle when it has used less than this share of a core for this long. */
-const IDLE = { share: 0.04, ms: 60, triesMax: 250 };
 /** kv's own timeout, which must not end a run on a busy machine. */
 const KV_FLAGS = ["--timeout-ms", "1m"];
 const CALLS_OF_PIPELINE = 500;
@@ -74,16 +72,6 @@ function cpuMsOf({ pid }: StandaloneServer): number {
   return cpuUs(pid) / 1000;
 }
 
-/** Resolves with the server's CPU time so far, once it has finished its work in the background. */
-async function cpuMsWhenIdle(server: StandaloneServer): Promise<number> {
-  for (let tries = 1;; tries++) {
-    const beforeMs = cpuMsOf(server);
-    await sleep(IDLE.ms);
-    const nowMs = cpuMsOf(server);
-    if (nowMs - beforeMs < IDLE.share * IDLE.ms || tries === IDLE.triesMax) return nowMs;
-  }
-}
-
 async function runRound(
   server: StandaloneServer,
   operations: readonly Encoded[][],
@@ -103,7 +91,7 @@ async function runRound(
       }
     }
   }));
-  return { cpuMs: (await cpuMsWhenIdle(server) - beforeMs) / operations.length, waitMs };
+  return { cpuMs: (await cpuMsWhenIdle([server]) - beforeMs) / operations.length, waitMs };
 }
 
 function costOf(rounds: readonly Round[]): Cost {
@@ -120,7 +108,7 @@ async function runTask(servers: readonly StandaloneServer[], task: Task, rounds:
   // Only kv compiles while it runs, so only kv can be cold.
   for (const server of servers.filter(({ store }) => store.isKv)) {
     await server.start();
-    await cpuMsWhenIdle(server);
+    await cpuMsWhenIdle([server]);
   }
   const random = new SeededRandom(title);
   const measured = servers.map((): Round[] => []);
@@ -157,7 +145,7 @@ export async function* measure(
   const costs: Cost[] = [];
   for (const server of servers) {
     const waitMs = 1000 * await server.start();
-    costs.push({ coldMs: await cpuMsWhenIdle(server), warmMs: undefined, waitMs });
+    costs.push({ coldMs: await cpuMsWhenIdle([server]), warmMs: undefined, waitMs });
   }
   if (showsStart) yield { title: startTitle, costs };
   for (const task of tasks) yield await runTask(servers, task, rounds);

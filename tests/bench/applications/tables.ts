@@ -1,19 +1,11 @@
 /** The tables of `bench applications`. In each result, the first cost is that of this kv, and the second that of Redis. */
 
-import { markdownTable, rounded } from "../report.ts";
+import { markdownTable, ratio, rounded } from "../report.ts";
 import { counted } from "./application.ts";
 import type { Result } from "./measure.ts";
 
 function cell(value: number | undefined): string {
   return value === undefined ? "" : rounded(value);
-}
-
-function ratio(ours: number | undefined, theirs: number | undefined): string {
-  if (ours === undefined || theirs === undefined) return "";
-  return (ours / theirs).toLocaleString("en-US", {
-    minimumSignificantDigits: 2,
-    maximumSignificantDigits: 2,
-  });
 }
 
 /** The manual's table of CPU times. Redis has one figure, since it needs no warm-up. */

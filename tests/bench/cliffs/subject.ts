@@ -1,9 +1,8 @@
 /** A server under `bench cliffs`: it gets the fixtures of a case, and runs the case beside a client that pings. */
 
-import { setTimeout as sleep } from "node:timers/promises";
 import { mayWrite } from "../../../core/keyspace/redis/command.ts";
 import { commandNamed } from "../../../core/keyspace/redis/table.ts";
-import { TICK_US, tickedUs, usedUs } from "../cpu_time.ts";
+import { cpuMsUntilIdle } from "../cpu_time.ts";
 import { StandaloneServer, type Store } from "../sweep/standalone_server.ts";
 import { type Command, encode, Pipeline } from "../sweep/pipeline.ts";
 import type { Case } from "./cases.ts";
@@ -28,8 +27,6 @@ while at <= #ARGV do
   redis.call(unpack(ARGV, at + 1, last))
   at = last + 1
 end`;
-/** A server is idle when it has used less than this share of a core for this long. */
-const IDLE = { share: 0.05, ms: 40, triesMax: 100 };
 
 export class Subject implements AsyncDisposable {
   readonly #server: StandaloneServer;
@@ -71,30 +68,15 @@ export class Subject implements AsyncDisposable {
   async #measure(commands: readonly Command[]): Promise<Cost> {
     using client = new Pipeline(this.#server.port);
     const request = encode(commands);
-    await this.#untilIdle();
-    const beforeMs = this.#cpuMs();
-    const beforeTickedUs = tickedUs(this.#server);
-    const wait = await this.#pinger!.during(async () => {
-      await client.send(request);
-      // A large command delivers its changes after its reply, and `DBSIZE` waits for that.
-      await client.call("DBSIZE");
+    let wait: Wait | undefined;
+    const cpuMs = await cpuMsUntilIdle(this.#server, async () => {
+      wait = await this.#pinger!.during(async () => {
+        await client.send(request);
+        // A large command delivers its changes after its reply, and `DBSIZE` waits for that.
+        await client.call("DBSIZE");
+      });
     });
-    await this.#untilIdle();
-    // The exact figure lacks the threads that have ended meanwhile, as those of large commands do.
-    const leastMs = (tickedUs(this.#server) - beforeTickedUs - 2 * TICK_US) / 1000;
-    return { cpuMs: Math.max(this.#cpuMs() - beforeMs, leastMs, 0), wait };
-  }
-
-  async #untilIdle(): Promise<void> {
-    for (let tries = 0; tries < IDLE.triesMax; tries++) {
-      const beforeMs = this.#cpuMs();
-      await sleep(IDLE.ms);
-      if (this.#cpuMs() - beforeMs < IDLE.share * IDLE.ms) return;
-    }
-  }
-
-  #cpuMs(): number {
-    return usedUs([this.#server])[0]! / 1000;
+    return { cpuMs, wait: wait! };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

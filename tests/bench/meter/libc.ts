@@ -18,6 +18,7 @@ export const libc = Deno.dlopen("libc.so.6", {
   dlopen: { parameters: ["buffer", "i32"], result: "pointer" },
   dlsym: { parameters: ["pointer", "buffer"], result: "usize" },
   clock_gettime: { parameters: ["i32", "buffer"], result: "i32" },
+  getrusage: { parameters: ["i32", "buffer"], result: "i32" },
   sched_getcpu: { parameters: [], result: "i32" },
   sched_setaffinity: { parameters: ["i32", "u32", "buffer"], result: "i32" },
   sched_setscheduler: { parameters: ["i32", "i32", "buffer"], result: "i32" },
@@ -25,6 +26,7 @@ export const libc = Deno.dlopen("libc.so.6", {
 
 const SCHED_BATCH = 3;
 const CPUCLOCK_SCHED = 2;
+const RUSAGE_CHILDREN = -1;
 const timespec = new BigInt64Array(2);
 
 export function cText(text: string): Uint8Array<ArrayBuffer> {
@@ -42,6 +44,14 @@ export function cpuUs(pid: number): number {
   const ns = clockNs(~pid << 3 | CPUCLOCK_SCHED);
   if (ns === undefined) throw new Error(`the process ${pid} has ended`);
   return Number(ns) / 1000;
+}
+
+/** The CPU time of this process's children that have ended. */
+export function childrenCpuUs(): number {
+  const usage = new BigInt64Array(18);
+  libc.getrusage(RUSAGE_CHILDREN, usage);
+  const [userSeconds, userUs, systemSeconds, systemUs] = usage;
+  return Number((userSeconds! + systemSeconds!) * 1_000_000n + userUs! + systemUs!);
 }
 
 /**

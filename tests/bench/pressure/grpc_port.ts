@@ -3,7 +3,7 @@
 import { Client, credentials, Metadata } from "@grpc/grpc-js";
 import { portBeside } from "../../../core/platform/server_ports.ts";
 import { connect } from "../../../core/client/connect.ts";
-import { tokenOfPassword } from "../../../core/platform/password.ts";
+import { tokenOfPassword } from "../../../core/platform/password_hash.ts";
 import { guarded } from "../../../core/rpc/credentials.ts";
 import { asBuffer, encodeMessage, kv } from "../../../core/rpc/messages.ts";
 import { KEYS, VALUE } from "../stores/store.ts";

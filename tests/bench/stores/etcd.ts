@@ -39,12 +39,12 @@ function encryption(tls: string | undefined): Readonly<Record<string, string | t
   return { ...of(""), ...of("peer-") };
 }
 
-async function start(
+/** Starts the nodes, and resolves when they have a leader. It comes first in both lists. */
+export async function startEtcd(
   parts: AsyncDisposableStack,
   directory: string,
-  clientProgram: string,
   tls?: string,
-): Promise<RunningStore> {
+): Promise<{ readonly servers: readonly Deno.ChildProcess[]; readonly urls: readonly string[] }> {
   const ports = freePorts(2 * NODES);
   const scheme = tls === undefined ? "http" : "https";
   const urls = ports.slice(0, NODES).map((port) => `${scheme}://127.0.0.1:${port}`);
@@ -64,10 +64,19 @@ async function start(
     return parts.use(startServer("etcd", args));
   });
   const leader = await eventually("etcd has a leader", () => leaderOf(urls, tls));
-  const owner = servers[leader]!;
-  // The leader first.
-  const args = [tls ?? "", urls[leader]!, ...urls.toSpliced(leader, 1)];
-  const client = parts.use(new Program(clientProgram, args, "null"));
+  const leaderFirst = <T>(all: readonly T[]) => [all[leader]!, ...all.toSpliced(leader, 1)];
+  return { servers: leaderFirst(servers), urls: leaderFirst(urls) };
+}
+
+async function start(
+  parts: AsyncDisposableStack,
+  directory: string,
+  clientProgram: string,
+  tls?: string,
+): Promise<RunningStore> {
+  const { servers, urls } = await startEtcd(parts, directory, tls);
+  const owner = servers[0]!;
+  const client = parts.use(new Program(clientProgram, [tls ?? "", ...urls], "null"));
   const put = (key: string) => client.ask({ key });
   await writable(put);
   return {

@@ -1,7 +1,7 @@
 /** Loads that speak Redis: by redis-benchmark, by resp.go, by BullMQ and by Sidekiq. */
 
 import { Connection } from "../../differential/resp.ts";
-import { childrenUsedUs } from "../cpu_time.ts";
+import { childrenCpuUs } from "../meter/libc.ts";
 import { Program } from "../program.ts";
 import { denoArgsOf } from "../queues/programs.ts";
 import { KEYS, type Load, loadBy, type Run, type RunningStore, VALUE } from "./store.ts";
@@ -137,7 +137,7 @@ export async function getLoad(server: Server, pipeline: number): Promise<Load> {
       perSecond = figure("rps");
       return { operations, perSecond, p50Ms: figure("p50_latency_ms"), p99Ms: figure("p99_latency_ms") };
     },
-    clientUs: childrenUsedUs,
+    clientUs: childrenCpuUs,
     [Symbol.asyncDispose]: () => Promise.resolve(),
   };
 }
