@@ -14,6 +14,13 @@ import type { User } from "../../proto/gen/kv/v1/ring.ts";
 
 type Kind = "read" | "write";
 
+/**
+ * The calls that a user's rights are for. Those of `native` are kv's own reads and writes. The others carry Redis
+ * commands: each is checked before it runs, and may then read and write its keys as it must. With `front-end` they come
+ * from a trusted front end, and with `redis` from anybody who has the user's login.
+ */
+export type RightsUse = "native" | "redis" | "front-end";
+
 const ALLOW = "An admin can allow it: kv user allow";
 
 /**
@@ -34,11 +41,8 @@ export class UserRights implements Caller {
   readonly #scopes: Readonly<Record<Kind, readonly Scope[]>>;
   readonly #needs: Readonly<Record<Kind, number>>;
 
-  /**
-   * Derives the user's rights. `isForRedis` is true for Redis commands: each is checked before it runs, and may then
-   * read and write its keys as it must.
-   */
-  constructor(readonly user: User, private readonly isForRedis = false) {
+  constructor(readonly user: User, readonly use: RightsUse = "native") {
+    const isForRedis = use !== "native";
     this.name = user.name;
     this.isAdmin = user.admin;
     const { scopes } = this.permissions = new Permissions(user);
@@ -55,7 +59,7 @@ export class UserRights implements Caller {
   refusal(kind: Kind, bytes: Uint8Array): KvError | undefined {
     if (this.isAdmin) return undefined;
     // XREADGROUP writes with the right to read.
-    const need = this.isForRedis && !this.permissions.hasOnlyGrants ? Right.Any : this.#needs[kind];
+    const need = this.use !== "native" && !this.permissions.hasOnlyGrants ? Right.Any : this.#needs[kind];
     const key = readBinary(bytes);
     return this.#scopes[kind].some((scope) => scope.mayUseKey(need, key))
       ? undefined
@@ -96,9 +100,13 @@ export function permissionsOf(caller: Caller): Permissions | undefined {
   return caller.permissions;
 }
 
-/** Why the caller may not read or write in the database; undefined if it may. As at a Redis port, all but 0 take SELECT. */
+/**
+ * Why the caller may not read or write in the database; undefined if it may. As at a Redis port, all but 0 take SELECT.
+ * A trusted front end has checked that itself, and its connections keep their database when their user changes.
+ */
 export function databaseRefusal(caller: Caller, db: number): KvError | undefined {
-  const rights = db === 0 ? undefined : permissionsOf(caller);
+  if (db === 0 || (caller instanceof UserRights && caller.use === "front-end")) return undefined;
+  const rights = permissionsOf(caller);
   if (rights === undefined || rights.mayRunAny([`select|${db}`])) return undefined;
   const problem = `the user ${rights.name} may not use database ${db}`;
   return new KvError("forbidden", `${problem}. That takes the command select: see kv help user`);

@@ -7,7 +7,7 @@ import { withoutHashes } from "../acl/disclosure.ts";
 import { Logins } from "../acl/logins.ts";
 import { defaultUserOf, storedDefault } from "../acl/passwords.ts";
 import { INDEX_READERS } from "../acl/permissions.ts";
-import { UserRights } from "../acl/rights.ts";
+import { type RightsUse, UserRights } from "../acl/rights.ts";
 import { Acl } from "../acl/rules.ts";
 import { known } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
@@ -55,14 +55,13 @@ const STATUS_PATH = "/kv.v1.Routing/Status";
 const REQUIRE_TLS_PATH = "/kv.v1.Admin/RequireTls";
 
 /**
- * One user's rights in two forms: for calls of kv's native services, and for the calls that carry Redis commands. The
- * object is reused when only the user's passwords change.
+ * One user's rights, in one form for each {@link RightsUse}. The object is reused when only the user's passwords
+ * change.
  */
 class Callers {
   /** The user without its passwords, as JSON. */
   readonly #rights: string;
-  #native: UserRights | undefined;
-  #redis: UserRights | undefined;
+  readonly #byUse: Partial<Record<RightsUse, UserRights>> = {};
 
   /**
    * Wraps the rights of `user`, whose password hashes have been removed. `source` is the same user with its passwords,
@@ -83,12 +82,8 @@ class Callers {
     return before !== undefined && before.#rights === callers.#rights ? before : callers;
   }
 
-  get native(): UserRights {
-    return this.#native ??= new UserRights(this.user);
-  }
-
-  get redis(): UserRights {
-    return this.#redis ??= new UserRights(this.user, true);
+  rightsFor(use: RightsUse): UserRights {
+    return this.#byUse[use] ??= new UserRights(this.user, use);
   }
 }
 
@@ -180,7 +175,8 @@ export class RingAccess implements Access {
     if (hasTls && !claims.isMember && claims.user === undefined && !isVouchedFor) this.#checkBarrier();
     const isUntrusted = !claims.isMember && hasTls === false;
     const callers = isUntrusted ? this.#withoutLogin(claims, path, audience) : this.#userOf(claims);
-    const user = callers?.[isForRedis ? "redis" : "native"];
+    const sender = claims.isMember || isVouchedFor ? "front-end" : "redis";
+    const user = callers?.rightsFor(isForRedis ? sender : "native");
     if (user === undefined) return MEMBER;
     const { permissions } = user;
     const isMeant = audience === "users" || (audience === "admins" && user.isAdmin);
@@ -258,11 +254,9 @@ export class RingAccess implements Access {
       );
     }
     const found = token === undefined ? this.#named(certified!) : this.#holderOf(token);
-    if (found.native.permissions.acl.isOn) return found;
-    throw new KvError(
-      "forbidden",
-      `the user ${found.native.name} is off. An admin can change that: kv user set`,
-    );
+    const { name, permissions } = found.rightsFor("native");
+    if (permissions.acl.isOn) return found;
+    throw new KvError("forbidden", `the user ${name} is off. An admin can change that: kv user set`);
   }
 
   #named(name: string): Callers {

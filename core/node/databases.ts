@@ -2,7 +2,7 @@
 
 import type { Settle } from "./settle.ts";
 import { stillSweeping } from "./sweeper.ts";
-import { permissionsOf } from "../acl/rights.ts";
+import { databaseRefusal, permissionsOf } from "../acl/rights.ts";
 import { garbageOf } from "../keyspace/tree/garbage.ts";
 import { denialText } from "../keyspace/redis/denial.ts";
 import { matchingOf } from "../keyspace/protocol/glob.ts";
@@ -67,6 +67,8 @@ export class Databases {
     const { clock, settings } = this.engine.options;
     checkSlots(slots, settings.msn);
     checkDatabase(db);
+    const refusal = databaseRefusal(caller, db);
+    if (refusal !== undefined) throw refusal;
     if (count === 0) throw new KvError("invalid", "a scan needs a count above 0");
     // A slot is settled at its start only. A key that is created later need not be found.
     const settle = (slot: number) =>

@@ -3,6 +3,7 @@
  * for a first start. Neither replaces a row. No call takes pages, since a node must be able to trust them.
  */
 
+import { databaseRefusal } from "../acl/rights.ts";
 import type { Context } from "../keyspace/context.ts";
 import { type Effect, isKeySpace, rowName, RowType, Space, storableExpiry } from "../keyspace/rows.ts";
 import type { BuiltKey } from "../keyspace/serial/built.ts";
@@ -11,7 +12,7 @@ import type { Config } from "../platform/config.ts";
 import { KvError } from "../platform/errors.ts";
 import { type KeyLayout, MEMORY_SHARES } from "../platform/limits.ts";
 import type { Clock, Services } from "../platform/ports.ts";
-import { spaceNumber, spaceWithNumber } from "../platform/spaces.ts";
+import { isDatabase, spaceNumber, spaceWithNumber } from "../platform/spaces.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import { slotOfBytes, slotOfHashed } from "../ring/keys.ts";
@@ -60,6 +61,10 @@ export function bindFill(
     const strange = rows.find(({ space }) => !isKeySpace(space));
     if (strange !== undefined) {
       throw new KvError("invalid", `there is no database ${spaceNumber(strange.space)}`);
+    }
+    for (const { space } of rows) {
+      const refusal = isDatabase(space) ? databaseRefusal(caller, space) : undefined;
+      if (refusal !== undefined) throw refusal;
     }
     // The last run is the one that commits.
     let written = 0;

@@ -1,5 +1,6 @@
 /** The stream of one Redis front end and user. Any user may open it, so it trusts no field and bounds all that it keeps. */
 
+import { databaseRefusal } from "../../acl/rights.ts";
 import {
   type ArrivalTime,
   DirectPath,
@@ -464,7 +465,7 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
 
   #wait(id: number, { db, key, position }: KeyPosition): void {
     checkDatabase(db);
-    const refusal = this.caller.refusal("read", key);
+    const refusal = this.caller.refusal("read", key) ?? databaseRefusal(this.caller, db);
     if (refusal !== undefined) throw refusal;
     this.#waits.get(id)?.();
     // Such a key never exists, so its wait never fires.

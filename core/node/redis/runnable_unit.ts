@@ -18,6 +18,7 @@ import { KvError } from "../../platform/errors.ts";
 import type { Caller } from "../../platform/ports.ts";
 import { checkDatabase } from "../../platform/spaces.ts";
 import type { Pieces, ResultSink, RunnableUnit, UnitPlace } from "../../txn/batch.ts";
+import { checkSelected } from "../../txn/execution/key_checks.ts";
 import { piecesOf } from "./pieces.ts";
 import type { RunningTimes, Stopwatch } from "./running_times.ts";
 import { type BlockedOn, type Completion, KeyPositions, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
@@ -78,6 +79,10 @@ export class RunnableRedisUnit implements RunnableUnit {
   run(context: Context, caller: Caller, sink?: ResultSink): Uint8Array | Steps<Uint8Array> {
     const { unit } = this;
     const { calls } = unit;
+    if (!caller.isAdmin) {
+      checkSelected(caller, unit.db);
+      for (const { db } of unit.watched) checkSelected(caller, db);
+    }
     if (!unit.multi && calls.length === 0) return positionsOf(context.rows, unit.watched);
     if (unit.replay !== undefined) {
       return this.#encodeAfter(runReplay(context, unit, unit.replay, caller.isAdmin), undefined);

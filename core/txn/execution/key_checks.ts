@@ -1,6 +1,6 @@
 /** The rights and limits that every run checks, large or not. Each check throws a `Refusal`. */
 
-import { channelRefusal, permissionsOf } from "../../acl/rights.ts";
+import { channelRefusal, databaseRefusal, permissionsOf } from "../../acl/rights.ts";
 import { type Context, Refusal } from "../../keyspace/context.ts";
 import type { Value } from "../../keyspace/drafts.ts";
 import { FLUSH_KEY } from "../../keyspace/flush_record.ts";
@@ -62,6 +62,15 @@ export function checkRight(
     throw new Refusal("forbidden", "only an admin may change what all users share");
   }
   const refusal = caller.refusal(writes ? "write" : "read", bytesFromBinary(key));
+  if (refusal !== undefined) throw new Refusal("forbidden", refusal.message);
+}
+
+/**
+ * Throws a `Refusal` unless the caller may send a unit for this database. Its commands may reach others, as MOVE does
+ * in Redis without the right to SELECT.
+ */
+export function checkSelected(caller: Caller, db: number): void {
+  const refusal = databaseRefusal(caller, db);
   if (refusal !== undefined) throw new Refusal("forbidden", refusal.message);
 }
 

@@ -68,7 +68,7 @@ export class Execution {
     private readonly isDropped: () => boolean,
     private readonly allowance?: Allowance,
   ) {
-    this.caller = task.user === undefined ? MEMBER : new UserRights(task.user, true);
+    this.caller = task.rights === undefined ? MEMBER : new UserRights(task.rights.user, task.rights.use);
     this.isReadOnly = task.isReadOnly;
   }
 

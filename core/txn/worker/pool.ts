@@ -138,7 +138,7 @@ class PooledWorker {
       following,
       ringLevel,
       requestBytes: request.reduce((sum, { length }) => sum + length, 0),
-      user: caller instanceof UserRights ? caller.user : undefined,
+      rights: caller instanceof UserRights ? { user: caller.user, use: caller.use } : undefined,
       nowMs: Math.floor(clock.wallMs()),
       seed: random.bytes(16),
       fuelMax: isBrief ? BRIEF.fuelMax : fuelMaxOf(this.parts),

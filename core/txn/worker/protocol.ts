@@ -9,7 +9,7 @@ import type { Ending, LargeUnit, Output, Query } from "./port.ts";
 export interface Task extends Omit<LargeUnit, "request" | "caller" | "mayBeBrief"> {
   readonly requestBytes: number;
   /** The user whose rights apply, or undefined for an admin. */
-  readonly user: UserRights["user"] | undefined;
+  readonly rights: Pick<UserRights, "user" | "use"> | undefined;
   readonly nowMs: number;
   /** The seed of the run's random numbers: 16 random bytes. */
   readonly seed: Uint8Array;

@@ -1,8 +1,8 @@
-/** Mutants of the commands on whole databases within a unit. */
+/** Mutants of the commands on whole databases within a unit, and of the right to select a database. */
 
 import { type Mutant, mutantsOf } from "./mutant.ts";
 
-export const DATABASE_MUTANTS: readonly Mutant[] = mutantsOf("core", {
+const IN_UNITS = mutantsOf("core", {
   test: "tests/unit/txn/databases_test.ts",
 }, [
   [
@@ -55,3 +55,22 @@ export const DATABASE_MUTANTS: readonly Mutant[] = mutantsOf("core", {
     "the disk fills",
   ],
 ]);
+
+const OF_SELECT = mutantsOf("core/node", { test: "tests/unit/node/select_right_test.ts" }, [
+  [
+    "a unit needs no right to its database",
+    "redis/runnable_unit.ts",
+    "checkSelected(caller, unit.db);",
+    "",
+    "a user's own program reads a database that it may not select",
+  ],
+  [
+    "a scan needs no right to its database",
+    "databases.ts",
+    "databaseRefusal(caller, db);",
+    "databaseRefusal(caller, 0);",
+    "a user's own program lists a database that it may not select",
+  ],
+]);
+
+export const DATABASE_MUTANTS: readonly Mutant[] = [...IN_UNITS, ...OF_SELECT];

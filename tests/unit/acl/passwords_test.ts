@@ -3,6 +3,7 @@
 import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import { withLoginChange } from "../../../core/acl/login_change.ts";
 import { defaultUserOf, passwordOf, passwordsIn, withConfigured } from "../../../core/acl/passwords.ts";
+import { databaseRefusal } from "../../../core/acl/rights.ts";
 import { Acl, hashed, OPEN_DEFAULT } from "../../../core/acl/rules.ts";
 import { editing } from "../../../core/acl/users.ts";
 import { RingAccess } from "../../../core/cluster/access.ts";
@@ -285,6 +286,21 @@ Deno.test("gRPC port: with TLS and a barrier, a token needs a certificate or a f
   assert(!cluster.admits(credentials.vouchedFor("app:wrong")));
   assertEquals(cluster.caller(credentials.vouchedFor("app:pw")).name, "app");
   assertEquals(access.admit({ isMember: false, user: "app", token: undefined }, "/kv.v1.KV/Get").name, "app");
+});
+
+Deno.test("gRPC port: only a trusted front end is left to check the right to SELECT", () => {
+  const cluster = new Cluster(undefined, true);
+  const { access, credentials } = cluster;
+  cluster.setUser("on >pw ~* +@all -select", "app");
+  const acting = { isMember: true, user: undefined, token: undefined, actsAs: "app" };
+  const callers = [
+    cluster.caller("app:pw"),
+    access.admit(acting, "/kv.v1.KV/Operate"),
+    access.admit(acting, "/kv.v1.Redis/Run"),
+    cluster.caller(credentials.vouchedFor("app:pw")),
+  ];
+  const refusals = callers.map((caller) => databaseRefusal(caller, 1)?.code);
+  assertEquals(refusals, ["forbidden", "forbidden", undefined, undefined]);
 });
 
 Deno.test("passwords: machines that all restart without theirs stay closed, until a command or another one ends it", () => {

@@ -198,7 +198,7 @@ Deno.test("a node's scan hides expired keys and those that the user may not read
   const reader = userWith(KeyAccess.READ);
   const page = await scan(blind);
   assertEquals([texts(page.keys), page.slotsDone], [["team/a"], 1]);
-  const noFlush = new UserRights(withRules("u", ["~*", "+@all", "-@dangerous"]), true);
+  const noFlush = new UserRights(withRules("u", ["~*", "+@all", "-@dangerous"]), "redis");
   await assertRejects(() => sizes(noFlush, true), KvError, "to run the 'flush");
   assertEquals(texts((await scan(MEMBER)).keys), ["secret/b", "team/a"]);
   assertEquals((await sizes(reader)).keys[0], 3);

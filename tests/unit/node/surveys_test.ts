@@ -84,7 +84,7 @@ Deno.test("surveys: a pause or a setting needs the right to its command", async 
     const question = Question.encode({ monitor: "", call: { frontEnd: "", title, words: [] } }).finish();
     for (const user of users) {
       await assertRejects(
-        async () => await world().surveys.ask({}, new UserRights(user, true), question),
+        async () => await world().surveys.ask({}, new UserRights(user, "redis"), question),
         Error,
         "may not run",
       );

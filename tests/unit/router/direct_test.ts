@@ -13,7 +13,7 @@ import type { Machine } from "../../sim/machine.ts";
 import { localRouter } from "./local.ts";
 import { world } from "./world.ts";
 
-const ONLY_OWN = new UserRights(userWith("ann", ["~own*", "+@all"]), true);
+const ONLY_OWN = new UserRights(userWith("ann", ["~own*", "+@all"]), "redis");
 
 async function atOwner(config: Parameters<typeof world>[0] = { msn: 1 }) {
   const base = await world({ reads: "leased", ...config });

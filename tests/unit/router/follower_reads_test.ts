@@ -341,7 +341,7 @@ Deno.test("WATCH and its EXEC go to the owner, and see a change after a read at 
 
 Deno.test("a follower shows no key that the user may not read", async () => {
   const { login, read } = await atFollower();
-  const ann = await login(new UserRights(userWith("ann", ["~own*", "+@all"]), true), "own");
+  const ann = await login(new UserRights(userWith("ann", ["~own*", "+@all"]), "redis"), "own");
   assertEquals([await ann.read("get own"), await read("get k")], ["nil (local)", "1 (local)"]);
   assertEquals(ann.connect()("get k").atOnce, undefined);
 });

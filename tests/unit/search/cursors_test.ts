@@ -147,7 +147,7 @@ Deno.test("cursors are limited in number and memory, and belong to one user", as
       id: 0,
       step: { $case: "open", open: { index, bytes, total: 1, pageRows: 1, idleMs: 9 } },
     }, caller).id;
-  const user = (name: string, keys: string) => new UserRights(userWith(name, [keys, "+@search"]), true);
+  const user = (name: string, keys: string) => new UserRights(userWith(name, [keys, "+@search"]), "redis");
   const finds = (caller: Caller) => {
     const id = open(1, user("ann", "~doc:1*"));
     return cursors.serve({ id, step: { $case: "close", close: {} } }, caller).id === id;
