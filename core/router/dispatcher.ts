@@ -240,8 +240,7 @@ export class Dispatcher implements BatchesListener {
     }
     if (lanes.length === 0) return;
     for (const lane of lanes) lane.isAwake = false;
-    // Writers are scarce, so the lanes that have waited longest get them.
-    lanes.sort((a, b) => a.waitingSinceMs - b.waitingSinceMs);
+    lanes.sort(byClaimToWriters);
     const round = new Round(this.ports.clock.monotonicMs());
     for (const lane of lanes) if (!this.#isClosed) this.#pass(lane, round);
     for (const batch of round.batches) if (!this.#isClosed) this.#send(batch, round.nowMs);
@@ -581,4 +580,14 @@ export class Dispatcher implements BatchesListener {
       lane.timeOut(nowMs, timeoutMs, isOnlySlow, troubleOf);
     }
   };
+}
+
+/**
+ * Writers are scarce, so the lanes that have waited longest get them. Lanes with placeholders come first, by age, since
+ * the others may be waiting for their pins.
+ */
+function byClaimToWriters(a: LaneQueue, b: LaneQueue): number {
+  const ageOfA = a.placeholders?.age ?? Infinity;
+  const ageOfB = b.placeholders?.age ?? Infinity;
+  return ageOfA === ageOfB ? a.waitingSinceMs - b.waitingSinceMs : ageOfA - ageOfB;
 }

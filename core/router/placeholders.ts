@@ -106,6 +106,11 @@ export class Placeholders {
     return this.#lacksRing || this.#places.values().some(({ age }) => age === undefined);
   }
 
+  /** The lowest age among the placeholders, or Infinity if none has one. */
+  get age(): number {
+    return this.#places.values().reduce((lowest, { age = Infinity }) => Math.min(lowest, age), Infinity);
+  }
+
   get #lacksRing(): boolean {
     return this.#unplaced.length > 0 || (this.#state === "kept" && this.#isWide && this.#places.size === 0);
   }
@@ -120,9 +125,7 @@ export class Placeholders {
   /** Makes an attempt at this slot old enough to pass the lane's own pins, and ties a write to their placeholder. */
   mark(attempt: RedisUnit, unit: PendingUnit, slot: number): void {
     if (this.#state !== "kept" || unit.patience !== "limited") return;
-    for (const { age = Infinity } of this.#places.values()) {
-      attempt.age = Math.min(attempt.age || Infinity, age);
-    }
+    if (this.#places.size > 0) attempt.age = Math.min(attempt.age || Infinity, this.age);
     if (!unit.writes) return;
     attempt.isLeftBehind = (unit.isScripted && !this.#isWide) || undefined;
     const place = this.#places.get(slot);

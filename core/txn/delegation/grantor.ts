@@ -261,15 +261,14 @@ export class Grantor {
 
   #largeFields(holder: number, { asks }: Exchange): Pick<ExchangeReply, "isBehindLarge" | "roomBytes"> {
     const { config, engine } = this.parts;
-    if (isLargeHolder(holder, config.msn)) {
-      return { roomBytes: Math.max(0, engine.freeBytes - config.reserveBytes / 2) };
-    }
     // Each refused ask leaves a wish, so without wishes no ask was refused.
     const isBehindLarge = this.#wishes.size > 0 &&
       asks.some(({ name }) =>
         this.#rivals(readBinary(name), holder).some((each) => isAtLargeUnit(each, this.parts))
       );
-    return isBehindLarge ? { isBehindLarge } : {};
+    const fields = isBehindLarge ? { isBehindLarge } : {};
+    if (!isLargeHolder(holder, config.msn)) return fields;
+    return { ...fields, roomBytes: Math.max(0, engine.freeBytes - config.reserveBytes / 2) };
   }
 
   /**

@@ -28,6 +28,8 @@ const ASK_AGAIN_MS = 30;
 const PREFIXES_MAX = 16;
 /** The interval at which the holder answers recalls of a name that it keeps, to show that it is alive. */
 const KEEP_ALIVE_MS = 100;
+/** A large unit is held up once pins have kept it from its names for this long. */
+const PINNED_MS_MAX = 2 * STUCK_MS;
 
 interface InFlight {
   readonly exchange: Exchange;
@@ -62,6 +64,11 @@ export class StagingHolding {
   #nameBytes = 0;
   #priority = Infinity;
   #isRefused = false;
+  /**
+   * Since when the grantor has refused all asks, although neither a large unit nor a silent slot has the names. It is
+   * Infinity otherwise.
+   */
+  #pinnedSinceMs = Infinity;
   #askAtMs = 0;
   /**
    * The parts that the grantor has yet to apply, in log order. While there are any, a committed commit row covers them,
@@ -133,6 +140,7 @@ export class StagingHolding {
     this.#asks.clear();
     this.#nameBytes = this.#askAtMs = 0;
     this.#isRefused = this.isLost = false;
+    this.#pinnedSinceMs = Infinity;
     if (this.#inFlight !== undefined) this.#inFlight.isOutdated = true;
   }
 
@@ -158,6 +166,11 @@ export class StagingHolding {
   /** Whether the unit waits for a grantor, or for a name's present holder, that does not reply. */
   isStuck(nowMs: number): boolean {
     return this.#isSilent(nowMs) || (this.#isRefused && this.reply!.overdue.length > 0);
+  }
+
+  /** Whether the pins of older units have kept the unit from its names for long. */
+  isHeldUp(nowMs: number): boolean {
+    return nowMs - this.#pinnedSinceMs >= this.parts.latency.scale(PINNED_MS_MAX) && !this.#isSilent(nowMs);
   }
 
   #isSilent(nowMs: number): boolean {
@@ -242,6 +255,9 @@ export class StagingHolding {
     }
     this.#isRefused = asked.some((name) => !granted.has(name));
     if (this.#isRefused) this.#askAtMs = nowMs + ASK_AGAIN_MS;
+    const isPinned = !asked.some((name) => granted.has(name)) && !reply.isBehindLarge &&
+      reply.overdue.length === 0;
+    this.#pinnedSinceMs = isPinned ? Math.min(this.#pinnedSinceMs, nowMs) : Infinity;
   }
 
   send(body: MessageBody): void {

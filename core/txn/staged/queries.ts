@@ -92,6 +92,11 @@ export class Queries {
     )?.query;
   }
 
+  /** Whether a request for rows has long waited for names that older units have pinned. */
+  isHeldUp(nowMs: number): boolean {
+    return this.#open.values().some(({ holding, names }) => names.length > 0 && holding.isHeldUp(nowMs));
+  }
+
   flush(nowMs: number): void {
     for (const [number, open] of this.#open) {
       const { holding, names, query: { body } } = open;

@@ -104,6 +104,7 @@ export class StagedRun {
     const stuck = this.#taken?.queries.stuck(nowMs);
     if (this.#taken?.holder.mustRestart) this.#restart();
     else if (stuck !== undefined && this.#isInTheWay(nowMs)) this.#restart(stuck);
+    else if (this.#taken?.queries.isHeldUp(nowMs)) this.#sendBack();
     this.#obstacle = stuck && unanswered(stuck.slot);
     try {
       if (this.#steps.next().done) return "done";
@@ -155,6 +156,16 @@ export class StagedRun {
   #restart(stuck?: Query): void {
     this.close();
     this.#steps = this.#attempt(stuck);
+  }
+
+  /**
+   * Ends the unit as not done, so that its front end sends it again. A placeholder keeps its pins while its own write
+   * waits, and that write may need what this unit occupies: a worker, a holder number, or a writer of the front end.
+   */
+  #sendBack(): void {
+    const notDone = { age: ageOf(this.pending.priority), needsScript: false, isBehindLong: true };
+    this.close();
+    this.#steps = this.#replyUnlogged([{ result: { $case: "notDone", notDone } }]);
   }
 
   *#attempt(stuck?: Query): Steps<void> {

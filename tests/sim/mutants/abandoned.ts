@@ -216,6 +216,20 @@ export const ABANDONED_MUTANTS: readonly Mutant[] = [
       LANDS,
     ],
     [
+      "placeholder: a large unit keeps its worker while it waits for one",
+      "txn/staged/run.ts",
+      "else if (this.#taken?.queries.isHeldUp(nowMs)) this.#sendBack();",
+      "",
+      "large writes behind a closed connection's large write wait for ever",
+    ],
+    [
+      "placeholder: later writes take all writers from its lane",
+      "router/dispatcher.ts",
+      "return ageOfA === ageOfB ?",
+      "return true ?",
+      "large writes behind a closed connection's large write wait for ever",
+    ],
+    [
       "placeholder: it outlasts its front end",
       "txn/placeholder.ts",
       "this.#leaseLeftMs -= RECALL_MS;",

@@ -138,6 +138,50 @@ Deno.test("placeholder: a node whose Lamport clock is behind does not borrow a p
   assertEquals(await listsAtEnd(), "multi old; old new");
 });
 
+/** A MULTI that is large, and pushes this element to the list `q`. */
+function largePush(element: string): string[] {
+  return [
+    "multi",
+    `rpush q ${element}`,
+    ...Array.from({ length: 40 }, (_, i) => `set ${element}${i} 1`),
+    "exec",
+  ];
+}
+
+Deno.test("placeholder: later large writes do not keep workers and writers from the one that they wait for", async () => {
+  const { connect, listsAtEnd, stage } = await behindMulti("proxy");
+  leave(connect("rpush {a}held old", "client id", ...largePush("old")));
+  await stage.pass(50);
+  for (let i = 0; i < 5; i++) connect(...largePush("new"));
+  await stage.pass(1000);
+  stage.cluster.network.healAll();
+  await stage.pass(10_000);
+  assertEquals(await listsAtEnd(), "multi old; old new new new new new");
+});
+
+Deno.test("placeholder: a large write in flight passes its own, which a slower Lamport clock has made older", async () => {
+  const { connect, outcome, stage } = await scene("proxy", { config: { msn: 13, largeRows: 8 } });
+  const lower = Array.from({ length: 200 }, (_, i) => `k${i}`).find((key) =>
+    stage.cluster.slotOf(key) < stage.cluster.slotOf("q") && stage.ownerOf(key) !== stage.ownerOf("q")
+  );
+  assert(lower !== undefined);
+  using _ = intercept(Transactions.prototype, "keepPlace", (proceed, { ages }, [slot]) => {
+    if (slot === stage.cluster.slotOf("q")) ages.now = 0;
+    return proceed();
+  });
+  // The large write is not the first at its node, so its age is above the lowest.
+  connect(`set ${lower} 1`);
+  await stage.pass(100);
+  {
+    using _ = intercept(StagedRun.prototype, "poll", () => "waiting" as const);
+    const gone = connect(...largePush("old").toSpliced(1, 0, `set ${lower} 2`));
+    await stage.pass(3000);
+    leave(gone);
+    await stage.pass(100);
+  }
+  assertEquals(await outcome(), "old");
+});
+
 const sets = (count: number, bytes: number) =>
   Array.from({ length: count }, (_, i) => `set k${i} ${"v".repeat(bytes)}`);
 const PUSH_TO_Q = `"return redis.call('rpush', 'q', 'old')"`;
