@@ -67,6 +67,7 @@ export class Batch implements BatchListener {
     );
     this.entries.push({ unit, lane });
     this.bytes += unit.bytes;
+    unit.sentTo = this.slot;
     unit.send();
   }
 

@@ -94,6 +94,8 @@ export class PendingUnit {
   notBeforeMs = 0;
   /** The lowest slot of the unit's keys, once the number of slots is known. */
   home: number | undefined;
+  /** The slot of the unit's latest attempt. */
+  sentTo: number | undefined;
   /** The slot to which an owner has redirected the unit, if any. */
   slot: number | undefined;
   /**

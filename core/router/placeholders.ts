@@ -93,6 +93,10 @@ export class Placeholders {
     // A wide placeholder behind a large command would make all writes of the cluster wait for that.
     this.#givesWay = isOverloaded || (this.#isWide && writes.some(({ isBehindLong }) => isBehindLong));
     if (this.#isWide) this.#unplaced = [];
+    // Such a write may run at a slot that has none of its keys, and that must learn of the close too.
+    for (const { isWriteInFlight, isScripted, isLong, sentTo } of writes) {
+      if (isWriteInFlight && (isScripted || isLong)) this.#placeAt(sentTo!);
+    }
     this.#sendKeys();
   }
 

@@ -79,6 +79,9 @@ export interface RunnableUnit {
 export interface KeptPlace {
   readonly priority: number;
   readonly isLost: boolean;
+  readonly isWide: boolean;
+  /** Whether the key belongs to the placeholder's slot, and no record has changed it since the placeholder began. */
+  isUnchanged(key: RowName, slot: number): boolean;
   /**
    * Pins a further key, and returns true, if it is certain that no later write has changed that key.
    *

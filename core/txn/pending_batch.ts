@@ -88,7 +88,7 @@ export class PendingBatch implements CommitLink, LongUnitLink, Waiting {
    * @param begun a run that the direct path has begun, which takes the place of a new one
    */
   poll(nowMs: number, begun?: Run): PollOutcome {
-    if (this.#long !== undefined) this.#long.isQueued = false;
+    this.#long?.beginPoll();
     if (this.#long?.isLarge) return this.#long.pollLarge(nowMs);
     const admission = this.#admit(nowMs);
     if (admission !== "may-run") return admission;

@@ -65,6 +65,10 @@ export class Placeholder implements KeptPlace, Waiting, WidePinner {
     return this.#state === "lost";
   }
 
+  get isWide(): boolean {
+    return this.terms.isWide;
+  }
+
   /**
    * Extends the lease, and pins further keys of this slot.
    *
@@ -95,14 +99,17 @@ export class Placeholder implements KeptPlace, Waiting, WidePinner {
   }
 
   extendTo(key: RowName, slot: number, isWrittenByRun: boolean): boolean {
-    const { owner, pins } = this.parts;
     if (this.#state !== "kept") return false;
-    if (this.terms.isWide || this.pinned?.has(key)) return true;
-    if (slot !== owner.slot || isWrittenByRun) return false;
-    if (owner.appender.changedLsn(spaceOfName(key), keyOfName(key)) > this.#lsn) return false;
+    if (this.isWide || this.pinned?.has(key)) return true;
+    if (isWrittenByRun || !this.isUnchanged(key, slot)) return false;
     this.#keys.push(key);
-    pins.add(this, key, slot);
+    this.parts.pins.add(this, key, slot);
     return true;
+  }
+
+  isUnchanged(key: RowName, slot: number): boolean {
+    const { owner } = this.parts;
+    return slot === owner.slot && owner.appender.changedLsn(spaceOfName(key), keyOfName(key)) <= this.#lsn;
   }
 
   poll(nowMs: number): PollOutcome {

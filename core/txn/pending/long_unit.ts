@@ -8,7 +8,8 @@ import type { Batch } from "../batch.ts";
 import { FinishedRun } from "../staged/finished_run.ts";
 import { StagedRun } from "../staged/run.ts";
 import type { BatchPeeker } from "../peeks/batch_peeker.ts";
-import type { Pinner } from "../pins.ts";
+import { ageOf, type Pinner } from "../pins.ts";
+import { PlaceWatch } from "../place_watch.ts";
 import { MultiStart, type Start } from "../execution/precedence.ts";
 import type { Run } from "../execution/run.ts";
 import { MemoryWait, type Shortage } from "../execution/run_memory.ts";
@@ -20,6 +21,7 @@ import type { PollOutcome, Waiting } from "../waiters.ts";
 import type { BatchParts } from "./parts.ts";
 import type { Replier } from "./reply.ts";
 import type { BatchWait } from "./wait.ts";
+import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";
 
 /** What a {@link LongUnit} needs of its batch, which also holds its pins. */
 export interface LongUnitLink extends Pinner, Pick<Waiting, "fail"> {
@@ -47,6 +49,7 @@ export class LongUnit {
   #slicesMax = 0;
   /** Whether the batch's long unit declares too many keys for a sliced run, or undefined until that is known. */
   #hasManyKeys: boolean | undefined;
+  readonly #place: PlaceWatch;
 
   constructor(
     private readonly parts: BatchParts,
@@ -55,7 +58,9 @@ export class LongUnit {
     private readonly wait: BatchWait,
     private readonly replier: Replier,
     private readonly peeker: BatchPeeker | undefined,
-  ) {}
+  ) {
+    this.#place = new PlaceWatch(batch);
+  }
 
   get sliced(): SlicedRun | undefined {
     return this.#sliced;
@@ -65,8 +70,17 @@ export class LongUnit {
     return this.#large !== undefined;
   }
 
+  /** Must begin each poll of the batch, also one in which the unit only waits. */
+  beginPoll(): void {
+    this.isQueued = false;
+    this.#place.follow();
+  }
+
   /** Runs the next slice of a long unit. */
   runSlice(nowMs: number): PollOutcome {
+    if (this.#place.hasLostPlace) {
+      return this.#end({ $case: "notDone", notDone: { age: ageOf(this.link.priority), needsScript: false } });
+    }
     if (this.#sliced?.isAbandoned) {
       const needsLocks = this.#sliced.hasScanned || this.#sliced.isProlonged;
       if (needsLocks && mayBeLarge(this.batch.units[0]!)) return this.enlarge(nowMs);
@@ -155,6 +169,7 @@ export class LongUnit {
     this.#large = new StagedRun(parts, parts.stagingHolders, {
       batch,
       priority,
+      place: this.#place,
       mayBeBrief,
       releasePins: () => parts.pins.release(this.link),
       isSettled: () => replier.replay(),
@@ -182,9 +197,14 @@ export class LongUnit {
 
   /** Ends the batch, with this error as the unit's result. */
   refuse(error: KvError): "done" {
+    return this.#end({ $case: "refused", refused: errorToDetail(error) });
+  }
+
+  /** Ends the batch without an effect. */
+  #end(result: CommandResult["result"]): "done" {
     this.close();
     this.peeker?.close();
-    this.replier.send(Outcome.Replied, [{ result: { $case: "refused", refused: errorToDetail(error) } }]);
+    this.replier.send(Outcome.Replied, [{ result }]);
     return "done";
   }
 

@@ -92,6 +92,10 @@ export class Queries {
     )?.query;
   }
 
+  get awaitsNames(): boolean {
+    return this.#open.values().some(({ names }) => names.length > 0);
+  }
+
   /** Whether a request for rows has long waited for names that older units have pinned. */
   isHeldUp(nowMs: number): boolean {
     return this.#open.values().some(({ holding, names }) => names.length > 0 && holding.isHeldUp(nowMs));

@@ -10,10 +10,12 @@ import { countsFrequencies, NO_MAXMEMORY } from "../../ring/maxmemory.ts";
 import type { Stamp } from "../../replication/appender.ts";
 import { asKvError, errorToDetail } from "../../rpc/errors.ts";
 import { splitReply } from "../execution/overflow.ts";
+import { OVERTAKEN } from "../execution/undeclared_writes.ts";
 import type { KeyAccess } from "../access.ts";
 import type { Batch, Message, Pieces } from "../batch.ts";
 import { largeMessagesRow } from "../messages.ts";
 import { ageOf } from "../pins.ts";
+import type { PlaceWatch } from "../place_watch.ts";
 import { bytesOf, notDone, type SlotParts, STUCK_MS } from "../slot.ts";
 import type { PollOutcome } from "../waiters.ts";
 import { encodedParts } from "../worker/parts.ts";
@@ -55,6 +57,7 @@ class Refused extends Error {
 export interface LargeBatch {
   readonly batch: Batch;
   readonly priority: number;
+  readonly place: PlaceWatch;
   /**
    * Whether the unit may be large only because it needs locks, so that it first tries the event loop instead of a
    * thread.
@@ -105,6 +108,7 @@ export class StagedRun {
     if (this.#taken?.holder.mustRestart) this.#restart();
     else if (stuck !== undefined && this.#isInTheWay(nowMs)) this.#restart(stuck);
     else if (this.#taken?.queries.isHeldUp(nowMs)) this.#sendBack();
+    else if (this.#taken?.queries.awaitsNames && this.pending.place.hasLostPlace) this.#sendBack();
     this.#obstacle = stuck && unanswered(stuck.slot);
     try {
       if (this.#steps.next().done) return "done";
@@ -200,8 +204,7 @@ export class StagedRun {
     const slots = new Map(effects.length === 0 ? [] : [[slot, { bytes, growth }]]);
     checkRoom(holder, slots);
     for (const part of encodedParts(effects, slot, partSizeOf(this.parts.config))) {
-      yield* this.#untilStageable(holder);
-      holder.staged.stage(slot, part, growsNothing(slots));
+      yield* this.#stage(holder, slot, part, growsNothing(slots));
       yield* this.#settled(clock.nextSlice());
     }
     yield* this.#concludeRuns(holder, slots, finished.reply, messages);
@@ -228,8 +231,7 @@ export class StagedRun {
       for (const part of encodedParts(outcome.effects, slot, partSizeOf(config))) {
         slots.set(slot, { bytes: stagedBytes(slots) + part.length, growth });
         checkRoom(holder, slots);
-        yield* this.#untilStageable(holder);
-        holder.staged.stage(slot, part, growsNothing(slots));
+        yield* this.#stage(holder, slot, part, growsNothing(slots));
       }
       yield* this.#settled(clock.nextSlice());
     }
@@ -311,14 +313,17 @@ export class StagedRun {
     checkRoom(holder, done.slots);
     for (let output; (output = yield* this.#settled(this.#worker!.next())) !== undefined;) {
       if (output.kind !== "part") result.add(output);
-      else {
-        yield* this.#untilStageable(holder);
-        holder.staged.stage(output.slot, output.bytes, mayUseReserve);
-      }
+      else yield* this.#stage(holder, output.slot, output.bytes, mayUseReserve);
     }
     assert(result.isComplete, "a worker gives all of the reply");
     this.#giveWorkerBack();
     yield* this.#conclude(holder, done, result);
+  }
+
+  *#stage(holder: StagingHolder, slot: number, part: Uint8Array, mayUseReserve: boolean): Steps<void> {
+    if (!this.pending.place.admits(slot, part)) throw new Refused(new KvError("unavailable", OVERTAKEN));
+    yield* this.#untilStageable(holder);
+    holder.staged.stage(slot, part, mayUseReserve);
   }
 
   /** Stages the reply and commits the unit, once all its effects are staged. */

@@ -4,6 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import type { Placement } from "../../../core/frontend/flow/hang_guard.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { Upstream } from "../../../core/router/upstream.ts";
+import { SlicedRun } from "../../../core/txn/execution/sliced_run.ts";
 import { StagedRun } from "../../../core/txn/staged/run.ts";
 import { Transactions } from "../../../core/txn/transactions.ts";
 import { Connection } from "../router/world.ts";
@@ -238,6 +239,60 @@ for (const [later, expected] of [["q", "multi; new"], ["other", "multi old old; 
     assertEquals(await listsAtEnd(), expected);
   });
 }
+
+/** A script that writes this many keys, and then pushes to the list `q`, which it does not declare. */
+function undeclaredPush(count: number, declared: string): string {
+  const fill = `for i = 1, ${count} do redis.call('set', '{q}fill' .. i, 1) end`;
+  return `eval "${fill} redis.call('rpush', 'q', 'old')" ${declared}`;
+}
+
+/** Sends the command, and closes while its owner does not go on with it. Then another client pushes to `later`. */
+async function afterCloseInFlight(
+  config: { msn: number; largeRows?: number },
+  holdBack: () => Disposable,
+  command: string,
+  later: string,
+): Promise<string> {
+  const { connect, outcome, stage } = await scene("proxy", { config });
+  {
+    using _ = holdBack();
+    const gone = connect(command);
+    await stage.pass(3000);
+    leave(gone);
+    await stage.pass(100);
+    const other = connect(`rpush ${later} new`);
+    await stage.pass(2000);
+    assertEquals(await other.ask(), ":1");
+  }
+  return await outcome();
+}
+
+const holdLargeBack = () => intercept(StagedRun.prototype, "poll", () => "waiting" as const);
+
+for (const [msn, later, expected] of [[1, "q", "new"], [1, "other", "old"], [13, "q", "new"]] as const) {
+  Deno.test(`placeholder: after a later write to ${later}, a large script that does not declare q leaves "${expected}", with ${msn} slots`, async () => {
+    const script = undeclaredPush(40, "1 declared");
+    assertEquals(await afterCloseInFlight({ msn, largeRows: 8 }, holdLargeBack, script, later), expected);
+  });
+}
+
+Deno.test("placeholder: a large script learns of the close at the home of its group", async () => {
+  const fill = "for i = 1, 40 do redis.call('set', 'bull:mail:' .. i, 1) end";
+  const script = `eval "${fill} redis.call('rpush', 'q', 'old')" 1 bull:mail:id`;
+  assertEquals(await afterCloseInFlight({ msn: 13, largeRows: 8 }, holdLargeBack, script, "q"), "new");
+});
+
+Deno.test("wide placeholder: once it is lost, a large script in flight takes no further key", async () => {
+  const script = undeclaredPush(40, "0");
+  assertEquals(await afterCloseInFlight({ msn: 1, largeRows: 8 }, holdLargeBack, script, "q"), "new");
+});
+
+Deno.test("wide placeholder: once it is lost, a sliced script in flight runs no further", async () => {
+  const script =
+    `eval "for i = 1, 20000 do redis.call('get', 'other') end redis.call('rpush', 'q', 'old')" 0`;
+  const holdBack = () => intercept(SlicedRun.prototype, "advance", () => undefined);
+  assertEquals(await afterCloseInFlight({ msn: 1 }, holdBack, script, "q"), "new");
+});
 
 for (const what of ["owner", "front end"] as const) {
   Deno.test(`placeholder: a write keeps its place while its ${what} gets no CPU for a while`, async () => {
