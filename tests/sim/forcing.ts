@@ -1,27 +1,31 @@
 /** An operator who forces owners on the slots of the simulated cluster, where `kv status` would ask for that. */
 
+import { messageOf } from "../../core/platform/errors.ts";
 import { replicaCountOf } from "../../core/ring/node_count.ts";
 import { membersOf, type NodeRef } from "../../core/ring/ring.ts";
 import type { Cluster } from "./cluster.ts";
 
 const LOOK_EVERY_MS = 10_000;
 
-/** Asks once. The request may be refused or lost. */
+/**
+ * Asks once. The request may be refused or lost.
+ *
+ * @param options with `mayBeEmpty`, the operator asks again with `acceptEmpty` if the refusal advises that
+ */
 export function forceOwner(
   cluster: Cluster,
   slot: number,
   node: NodeRef,
-  { ownerIsDead = false, acceptEmpty = false } = {},
+  { ownerIsDead = false, mayBeEmpty = false } = {},
 ): void {
   const { epoch, isrSeq } = cluster.rings.ring!.slots[slot]!;
-  const request = {
-    slots: [{ slot, epoch, isrSeq }],
-    node,
-    by: "an operator",
-    ownerIsDead,
-    acceptEmpty,
+  const request = { slots: [{ slot, epoch, isrSeq }], node, by: "an operator", ownerIsDead };
+  const ask = async (acceptEmpty: boolean) => {
+    await cluster.clients[0]!.program?.client.admin.forceOwner({ ...request, acceptEmpty });
   };
-  cluster.clients[0]!.program?.client.admin.forceOwner(request).catch(() => {});
+  ask(false)
+    .catch((error) => mayBeEmpty && messageOf(error).includes("--accept-empty") ? ask(true) : undefined)
+    .catch(() => {});
 }
 
 /**
@@ -41,7 +45,7 @@ export function keepEndingHopelessWaits(cluster: Cluster): void {
         const isHopeless = ring.slots[slot]!.isr.some(isLost) ||
           (hasLostNode && 1 + answered >= replicaCountOf(ring));
         // The slot may never have been written, and then no replica has any data.
-        if (isHopeless) forceOwner(cluster, slot, program!.self, { acceptEmpty: true });
+        if (isHopeless) forceOwner(cluster, slot, program!.self, { mayBeEmpty: true });
       }
     }
     keepEndingHopelessWaits(cluster);
