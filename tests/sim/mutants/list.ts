@@ -23,7 +23,12 @@ import { FLUSH_MUTANTS } from "./flushes.ts";
 import { SESSION_MUTANTS } from "./sessions.ts";
 import { CLIENT_MUTANTS } from "./clients.ts";
 import { CLOCK_MUTANTS } from "./clocks.ts";
-import { CLUSTER_MUTANTS } from "./cluster.ts";
+import { STORAGE_MUTANTS } from "./storage.ts";
+import { REPLICATION_MUTANTS } from "./replication.ts";
+import { OWNER_MUTANTS } from "./owners.ts";
+import { RETRY_MUTANTS } from "./retries.ts";
+import { FAILURE_DETECTION_MUTANTS } from "./failure_detection.ts";
+import { NATIVE_CALL_MUTANTS } from "./native_calls.ts";
 import { COMPATIBILITY_MUTANTS } from "./compatibility.ts";
 import { COLLECTION_MUTANTS } from "./collections.ts";
 import { COMMAND_LINE_MUTANTS } from "./command_line.ts";
@@ -162,7 +167,12 @@ export const MUTANTS: readonly Mutant[] = [
   ...SHARD_PORT_MUTANTS,
   ...SHARED_CONNECTION_MUTANTS,
   ...REDIS_ORDER_MUTANTS,
-  ...CLUSTER_MUTANTS,
+  ...STORAGE_MUTANTS,
+  ...REPLICATION_MUTANTS,
+  ...OWNER_MUTANTS,
+  ...RETRY_MUTANTS,
+  ...FAILURE_DETECTION_MUTANTS,
+  ...NATIVE_CALL_MUTANTS,
   ...LEVEL_MUTANTS,
   ...PARTITION_MUTANTS,
   ...PATIENCE_MUTANTS,

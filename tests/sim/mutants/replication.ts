@@ -1,0 +1,140 @@
+/** Bugs in snapshots, in the in-sync set, and in when a record commits. */
+
+import type { Mutant } from "./mutant.ts";
+
+export const REPLICATION_MUTANTS: readonly Mutant[] = [
+  {
+    name: "an in-sync replica is discarded",
+    file: "core/replication/progress.ts",
+    find: "const { counts, owner } = this;",
+    replace: "const { owner } = this;\n    const counts = false as boolean;",
+    also: [{
+      // An in-sync follower normally catches up from the owner's memory; force a snapshot instead.
+      file: "core/replication/progress.ts",
+      find: "(fork === owner.lastLsn || owner.recordAt(fork + 1) !== undefined)",
+      replace: "fork === owner.lastLsn",
+    }, {
+      file: "core/replication/replica.ts",
+      find: 'if (isr.some((ref) => sameRef(ref, self))) return "the ring lists its replica as in sync";',
+      replace: "void isr;",
+    }],
+    why: "an in-sync follower drops records that it has acknowledged",
+  },
+  {
+    name: "a snapshot without the log that follows it",
+    file: "core/replication/progress.ts",
+    find: "this.nextLsn = lsn + 1;",
+    replace: "this.nextLsn = Math.max(lsn + 1, this.owner.lastLsn);",
+    why: "the follower has a gap",
+  },
+  {
+    name: "a snapshot omits an entry",
+    file: "core/storage/snapshot.ts",
+    find: "if (!places.isOf(row, slot.slot)) continue;",
+    replace: "if (!places.isOf(row, slot.slot) || places.version(row) % 5 === 0) continue;",
+    why: "the replica lacks a key",
+    test: "tests/unit/storage/snapshot_test.ts",
+    filter: "every entry",
+  },
+  {
+    name: "an orphaned replica is deleted without asking the owner",
+    file: "core/replication/orphans.ts",
+    find: "const reply = await transport.call(address, cluster.mayDelete, request, RPC_TIMEOUT_MS);",
+    replace:
+      "const reply = { slots: copies.map(({ position }) => position!.slot), ahead: [], histories: [] };",
+    why: "it may hold the only copy of a record, or be in sync in a newer ring",
+    test: "tests/unit/replication/orphans_test.ts",
+    filter: "nothing is deleted while",
+  },
+  {
+    name: "a replica is deleted as an orphan while in sync",
+    file: "core/replication/orphans.ts",
+    find: "if (inSync.followers.some(({ ref }) => ref.id === id)) return",
+    replace: "if (inSync.followers.length > 99) return",
+    also: [{
+      file: "core/ring/placement.ts",
+      find: "followersOf(ring, slot, placement).some((ref) => ref.id === id);",
+      replace: 'followersOf(ring, slot, placement).some((ref) => ref.id === "");',
+    }],
+    why: "an in-sync follower loses all that it acknowledged",
+  },
+  {
+    name: "a reply depends on state that is not durable",
+    file: "core/replication/appender.ts",
+    find: "if (before === undefined) done();",
+    replace: "if (before !== null) done();",
+    why: "a failed condition reveals a write that a power loss undoes",
+  },
+  {
+    name: "a write is acknowledged before the followers have it",
+    file: "core/replication/slot_owner.ts",
+    find: "return Math.min(this.#log().durableLsn, this.inSync.ackedLsn());",
+    replace: "return this.#log().durableLsn;",
+    why: "an acknowledged write is lost with its owner",
+  },
+  {
+    name: "a proposed follower counts only once the ring lists it",
+    file: "core/replication/progress.ts",
+    find: "return this.inRing || this.proposedSeq !== undefined;",
+    replace: "return this.inRing;",
+    why: "it lacks the writes acknowledged between proposal and ring",
+  },
+  {
+    name: "a stale proposal is accepted",
+    file: "core/master/proposals.ts",
+    find: "if (entry.epoch !== epoch || entry.isrSeq !== isrSeq) return",
+    replace: "if (entry.epoch !== epoch) return",
+    why: "a follower enters the in-sync set after the owner stopped waiting for it",
+    test: "tests/unit/master/proposals_test.ts",
+    filter: "stale proposals change nothing",
+  },
+  {
+    name: "a follower enters the in-sync set at the known commit LSN",
+    file: "core/replication/slot_owner.ts",
+    find:
+      "return this.#startLsn === 0 ? Infinity : Math.max(this.committedLsn, this.#startLsn, this.#termLsn);",
+    replace: "return this.committedLsn;",
+    why: "the commit LSN may lag behind acknowledged writes",
+    test: "tests/unit/replication/ownership_test.ts",
+    filter: "above its commit mark",
+  },
+  {
+    name: "followers do not check epochs",
+    file: "core/replication/ownership.ts",
+    find: "if (epoch < before) return false;",
+    replace: "",
+    why: "a deposed owner continues",
+  },
+  {
+    name: "a follower drops a record without refusing it",
+    file: "core/replication/replica.ts",
+    find: 'return stream.refuse(slot, "the slot has not begun");',
+    replace: "return;",
+    why: "the batch's acknowledgement covers a record that is missing",
+    test: "tests/unit/replication/replica_test.ts",
+  },
+  {
+    name: "a log is truncated to the commit LSN",
+    file: "core/replication/progress.ts",
+    find: "return shared ?? forkByEpochs(ours, theirs, atMostLsn);",
+    replace: "return theirs.committedLsn;",
+    why: "a follower forgets records that it acknowledged",
+  },
+  {
+    name: "an owner stops waiting for a follower that the ring lists",
+    file: "core/replication/progress.ts",
+    find: "return this.inRing || this.proposedSeq",
+    replace: "return (this.inRing && this.downSinceMs === undefined) || this.proposedSeq",
+    why: "an in-sync follower lacks acknowledged writes",
+  },
+  {
+    name: "a longer log is truncated after an unclean election",
+    file: "core/ring/ring.ts",
+    find: "return alone.some((start) =>",
+    replace: "return alone.length > 99 && alone.some((start) =>",
+    why: "the records that the owner lacks are not quarantined",
+    profile: "late",
+    test: "tests/unit/node/returns_test.ts",
+    filter: "only a late replica has",
+  },
+];
