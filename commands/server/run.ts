@@ -123,8 +123,10 @@ export async function runServer(context: Context): Promise<number> {
     }
   } catch (error) {
     if (!(error instanceof DrainedError)) throw lossAtStop() ?? error;
-    owesSave = files.savePoints?.savesAtStop("default") === true;
+    files.stop();
     await server.stop();
+    // The process may idle for long, and then be killed.
+    if (files.savePoints?.savesAtStop("default")) await files.setDumpAside();
     supervisor.drained();
     await idle(plan, error, ended);
   }

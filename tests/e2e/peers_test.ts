@@ -81,6 +81,24 @@ Deno.test(
   },
 );
 
+Deno.test("peers: a drained machine moves its dump aside before it idles", needs("zookeeper"), async () => {
+  await using stack = new AsyncDisposableStack();
+  const { path } = stack.use(await TempDirectory.make());
+  const flags = [...PEERS, "--save", "3600 1", "--zk", stack.use(await Ensemble.start(path, 1)).addresses];
+  const [first] = HOSTS.map((host) => stack.use(new ServerMachine([...flagsOf(path, host), ...flags])));
+  await settledOwner(HOSTS);
+  await first!.replies("SAVE", /^\+OK$/);
+  const dump = `${path}/${HOSTS[0]}/dump.rdb`;
+  const saved = Deno.readFileSync(dump);
+  await first!.replies("SET day after", /^\+OK$/);
+  const { code, err } = await runKv(["admin", "drain", `${HOSTS[0]}:9666`, "--addr", HOSTS.join()]);
+  assertEquals(code, 0, err);
+  await first!.process.errorLine(/Only an empty directory can join again/);
+  assertMatch(Deno.readTextFileSync(dump), /^kv has stopped without saving/);
+  await first!.stop();
+  assertEquals(Deno.readFileSync(`${dump}.stale`), saved);
+});
+
 Deno.test("peers: what is missing is named", async () => {
   await using directory = await TempDirectory.make();
   const errorOf = async (...flags: string[]) =>

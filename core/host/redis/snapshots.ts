@@ -121,6 +121,11 @@ export interface DumpFileParts {
  * as the way back.
  */
 export class OwnDumpFile implements DumpFile {
+  /** Whether {@link setAside} has been called. A save that replaced the file later would lack the last writes too. */
+  #isFinal = false;
+  /** Resolves when the latest save that has begun to replace the file has ended. */
+  #replacement: Promise<unknown> = Promise.resolve();
+
   constructor(private readonly path: string, private readonly parts: DumpFileParts) {}
 
   get savedMs(): number {
@@ -132,10 +137,12 @@ export class OwnDumpFile implements DumpFile {
   }
 
   /**
-   * Moves the file aside, so that Redis cannot start on it. Resolves with its new path, or with undefined if Redis would
-   * not load it anyway.
+   * Moves the file aside, so that Redis cannot start on it, and lets no save replace it any more. Resolves with its new
+   * path, or with undefined if Redis would not load it anyway.
    */
   async setAside(): Promise<string | undefined> {
+    this.#isFinal = true;
+    await this.#replacement;
     const start = this.#start();
     if (!RDB_SIGNATURE.test(start)) return undefined;
     this.#removeStale();
@@ -157,11 +164,10 @@ export class OwnDumpFile implements DumpFile {
       const digest = await this.#writeTemporary(warn, signal);
       await this.parts.replacing(digest);
       signal.throwIfAborted();
-      this.check();
-      const keptAt = this.#isAbsent || isWrittenByKv(this.#start()) ? undefined : await this.#keep();
-      await systemDisk.rename(this.#temporary, this.path);
-      await systemDisk.syncDirectory(dirname(this.path));
-      this.#removeStale();
+      if (this.#isFinal) throw new KvError("refused", "the server has stopped");
+      const replacement = this.#replace();
+      this.#replacement = replacement.catch(() => {});
+      const keptAt = await replacement;
       // If this fails, the next start forgets the former file.
       await this.parts.replaced(digest).catch(() => {});
       return keptAt;
@@ -169,6 +175,16 @@ export class OwnDumpFile implements DumpFile {
       await Deno.remove(this.#temporary).catch(() => {});
       throw error;
     }
+  }
+
+  /** Puts the new file in place. Resolves with the path at which the former is kept, if a Redis has written that. */
+  async #replace(): Promise<string | undefined> {
+    this.check();
+    const keptAt = this.#isAbsent || isWrittenByKv(this.#start()) ? undefined : await this.#keep();
+    await systemDisk.rename(this.#temporary, this.path);
+    await systemDisk.syncDirectory(dirname(this.path));
+    this.#removeStale();
+    return keptAt;
   }
 
   /** Writes the new file durably, under its temporary name. Resolves with its SHA-256. */

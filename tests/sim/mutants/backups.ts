@@ -70,6 +70,20 @@ const DUMPS = mutantsOf("core/host", { test: "tests/unit/host/redis_files_test.t
     "a crash makes kv refuse its own file",
   ],
   [
+    "a late save replaces the tombstone",
+    "redis/snapshots.ts",
+    "this.#isFinal = true;",
+    "",
+    "Redis starts without the last writes",
+  ],
+  [
+    "the dump is set aside during a save's rename",
+    "redis/snapshots.ts",
+    "await this.#replacement;",
+    "",
+    "Redis starts without the last writes",
+  ],
+  [
     "a save may fill the disk",
     "redis/snapshots.ts",
     "keepingFree(directory, keptBytes))",

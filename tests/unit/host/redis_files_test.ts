@@ -10,21 +10,24 @@ import { KnownFiles, singleFile } from "../../../core/host/server/known_files.ts
 
 const namesIn = (path: string) => [...Deno.readDirSync(path)].map(({ name }) => name).sort();
 
+const saveOf = (file: OwnDumpFile) => file.save(() => {}, new AbortController().signal);
+
 /** A dump of Redis that a store has loaded, and the means to save over it. */
 async function loadedDump(dir: string) {
   const path = `${dir}/dump.rdb`;
   const known = new KnownFiles(dir);
   Deno.writeTextFileSync(path, "REDIS0011 of Redis");
   await known.beginWith(singleFile(path));
-  const save = (parts: Partial<DumpFileParts>) =>
+  const open = (parts: Partial<DumpFileParts>) =>
     new OwnDumpFile(path, {
       connect: () => Promise.resolve(new MemoryCluster().store("a", "1")),
       keptBytes: 0,
       replacing: (digest) => known.add(path, digest),
       replaced: (digest) => known.keepOnly(path, digest),
       ...parts,
-    }).save(() => {}, new AbortController().signal);
-  return { path, save, isKnown: () => known.recognizes(singleFile(path)) };
+    });
+  const save = (parts: Partial<DumpFileParts>) => saveOf(open(parts));
+  return { path, open, save, isKnown: () => known.recognizes(singleFile(path)) };
 }
 
 Deno.test("dump: a save that cannot keep the reserve, or cannot be recorded, leaves the former file", async () => {
@@ -48,6 +51,33 @@ Deno.test("dump: the new file is known after a crash behind the rename, and then
   Deno.renameSync(keptAt!, path);
   assert(!await isKnown());
 });
+
+for (const moment of ["before", "after"]) {
+  Deno.test(`dump: it stays aside, if that happens ${moment} a save has begun to replace it`, async () => {
+    await using dir = await TempDirectory.make();
+    const { open } = await loadedDump(dir.path);
+    const recorded = Promise.withResolvers<void>();
+    const reached = Promise.withResolvers<void>();
+    const file = open({
+      replacing() {
+        reached.resolve();
+        return recorded.promise;
+      },
+    });
+    const saved = saveOf(file).then(() => true, () => false);
+    await reached.promise;
+    if (moment === "after") {
+      recorded.resolve();
+      // The save goes on first.
+      await recorded.promise;
+    }
+    await file.setAside();
+    recorded.resolve();
+    assertEquals([await saved, file.isSetAside], [moment === "after", true]);
+    const stale = moment === "after" ? ["dump.rdb.stale"] : [];
+    assertEquals(namesIn(dir.path), ["dump.rdb", "dump.rdb.before-kv", ...stale, "known-files"]);
+  });
+}
 
 Deno.test("dump: it is known by its content, also after release 0.9 has known it by its size and time", async () => {
   await using dir = await TempDirectory.make();
