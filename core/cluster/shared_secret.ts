@@ -213,7 +213,8 @@ export class SharedSecret {
       if (hasFormer && isSpread) await this.#retire(session, { ...stored, secrets: lasting }, ring);
       return isSaved && stored.secrets.length === 1;
     }
-    if (this.#mustClose && isSaved && (isSpread || this.#othersCanAsk)) await this.#close(session, stored);
+    const canReturn = isSaved || this.#isFounding;
+    if (this.#mustClose && canReturn && (isSpread || this.#othersCanAsk)) await this.#close(session, stored);
     else if (isSpread) secrets.retireFormer();
     return isSaved && isSpread;
   }
@@ -247,6 +248,13 @@ export class SharedSecret {
     secrets.replace([...secrets.all, this.#founding]);
   }
 
+  /** Whether the founding secret is valid, so that this master gets back in without its disk. */
+  get #isFounding(): boolean {
+    const { secrets, rings: { ring } } = this.options.credentials;
+    const hasNoNode = ring !== undefined && membersOf(ring).length === 0;
+    return hasNoNode && this.#founding !== undefined && secrets.includes(this.#founding);
+  }
+
   get #mustClose(): boolean {
     const { credentials: { isGuarded, rings: { ring } }, isNode, hasOnlyTls } = this.options;
     const hasWayBack = isNode || this.#founding !== undefined;
@@ -269,7 +277,7 @@ export class SharedSecret {
     await session.ensurePath(root);
     const mayBeClosed = this.#mustClose && this.#othersCanAsk;
     if (mayBeClosed) credentials.secrets.adopt(secret);
-    const isClosed = login.isClosed = mayBeClosed && this.#save();
+    const isClosed = login.isClosed = mayBeClosed && (this.#save() || this.#isFounding);
     const text = formatSecrets({ isClosed, secrets: isClosed ? credentials.sharedSecrets : [secret] });
     await session.create(secretPath(root), text, "persistent").catch((error) => {
       login.isClosed = false;

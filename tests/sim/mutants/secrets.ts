@@ -58,6 +58,12 @@ export const SECRET_MUTANTS: readonly Mutant[] = [
     "a lost Secret admits everybody",
   ]]),
   ...mutantsOf("core/cluster", { test: "tests/unit/membership/shared_secret_test.ts" }, [[
+    "a master without a disk leaves ZooKeeper open",
+    "shared_secret.ts",
+    "return hasNoNode && this.#founding",
+    "return false && this.#founding",
+    "anybody may read the secret until the first node runs",
+  ], [
     "ZooKeeper closes before level 10",
     "shared_secret.ts",
     "ring !== undefined && allServersLogIn(ring);",

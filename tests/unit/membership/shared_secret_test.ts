@@ -210,3 +210,15 @@ Deno.test("shared secret: the tree stays open until a node has the secret on its
   await nodes.pass();
   assertEquals(nodes.closed, "abc");
 });
+
+Deno.test("shared secret: masters that cannot save it close the tree too, while their password is a way back", async () => {
+  for (const hasNodes of [false, true]) {
+    const masters = new Nodes("pw", true);
+    masters.isDiskFull = true;
+    await masters.change((ring) => hasNodes ? ring : { ...ring, standbys: [] });
+    assertEquals(masters.closed, hasNodes ? "" : "abc");
+    if (!hasNodes) {
+      assertEquals(masters.accepted.split(",").slice(1), [masters.first.credentials.foundingSecret]);
+    }
+  }
+});
