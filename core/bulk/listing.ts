@@ -6,6 +6,7 @@ import { KvError } from "../platform/errors.ts";
 import type { Clock } from "../platform/ports.ts";
 import { ALL_LOW_DATABASES, isDatabase, LOW_DATABASES } from "../platform/spaces.ts";
 import { databasesOf } from "../ring/databases.ts";
+import { hasNativeDatabases } from "../ring/features.ts";
 
 /** A part of the keyspace. */
 export interface Scope {
@@ -34,6 +35,11 @@ export interface ListedKey {
   readonly expiresMs: number | undefined;
 }
 
+type KeyOptions = Pick<
+  ListOptions,
+  "keysOnly" | "roots" | "takesPartialCopy" | "withoutSessions" | "timeoutMs"
+>;
+
 /**
  * Yields the keys of a scope, sorted by database and then by key. Rejects with `forbidden` unless the user may read all
  * of them.
@@ -41,38 +47,41 @@ export interface ListedKey {
 export async function* keysIn(
   { client, clock }: { readonly client: Client; readonly clock: Clock },
   { prefix, db }: Scope,
-  options: Pick<ListOptions, "keysOnly" | "roots" | "takesPartialCopy" | "withoutSessions" | "timeoutMs"> =
-    {},
+  options: KeyOptions = {},
 ): AsyncGenerator<ListedKey> {
-  // No range has the empty key.
-  const emptyKey = async (space: number) => {
-    if (prefix.length > 0) return [];
-    const found = await client.databases.describe(space, prefix, { ...options, value: !options.keysOnly });
-    return found === undefined ? [] : [listedOf(space, found, clock)];
-  };
-  // Unlike a list, browsing leaves out in silence what the user may not read.
-  if ((db ?? 0) > 0) await Array.fromAsync(client.list(prefix, { ...options, limit: 1, keysOnly: true }));
-  else {
-    yield* await emptyKey(0);
-    for await (const listed of client.list(prefix, { ...options, collections: true })) {
+  const isUpgraded = hasNativeDatabases(await client.ring());
+  for (const space of db === undefined ? new Set([0, ...await databasesToList(client)]) : [db]) {
+    // No range has the empty key.
+    const empty = prefix.length > 0
+      ? undefined
+      : await client.databases.describe(space, prefix, { ...options, value: !options.keysOnly });
+    if (empty !== undefined) yield listedOf(space, empty, clock);
+    if (space > 0 && !isUpgraded) {
+      for await (const found of browsed(client, space, prefix, options)) yield listedOf(space, found, clock);
+      continue;
+    }
+    for await (const listed of client.databases.list(space, prefix, options)) {
       const { key, value, collection: type = "string", ttlMs } = listed;
-      yield { space: 0, key, value, type, expiresMs: expiryOf(ttlMs, clock) };
+      yield { space, key, value, type, expiresMs: expiryOf(ttlMs, clock) };
     }
   }
-  for (const space of db === undefined ? await databasesToList(client) : [db]) {
-    if (space === 0) continue;
-    yield* await emptyKey(space);
-    let from: Uint8Array | undefined;
-    do {
-      const page = await client.databases.browse(space, prefix, {
-        ...options,
-        from,
-        values: !options.keysOnly,
-      });
-      yield* (page.entries as KeyInfo[]).map((found) => listedOf(space, found, clock));
-      from = page.next;
-    } while (from !== undefined);
-  }
+}
+
+/** Stands in for a list during a rolling upgrade, because servers of the previous release list only database 0. */
+async function* browsed(
+  client: Client,
+  db: number,
+  prefix: Uint8Array,
+  options: KeyOptions,
+): AsyncGenerator<KeyInfo> {
+  // Unlike a list, browsing leaves out in silence what the user may not read.
+  await Array.fromAsync(client.databases.list(0, prefix, { ...options, limit: 1, keysOnly: true }));
+  let from: Uint8Array | undefined;
+  do {
+    const page = await client.databases.browse(db, prefix, { ...options, from, values: !options.keysOnly });
+    yield* page.entries as KeyInfo[];
+    from = page.next;
+  } while (from !== undefined);
 }
 
 /**

@@ -56,9 +56,9 @@ export class MemoryCluster extends FakeClient {
     pauseExpiry: () => Promise.resolve(),
     scan: () => Promise.reject(new Error("only a front end scans")),
     sizes: () => Promise.reject(new Error("only a front end asks for sizes")),
-    browse: (db, prefix) =>
-      Promise.resolve({ entries: this.#typed(db, prefix), next: undefined, failure: undefined }),
-    list: (_db, prefix, options) => this.list(prefix, options),
+    browse: () => Promise.reject(new Error("only the console browses")),
+    list: (db, prefix, options) =>
+      db === 0 ? this.list(prefix, { ...options, collections: true }) : this.#listTyped(db, prefix),
     count: (_db, prefix) => this.count(prefix),
     describe: (db, key) =>
       Promise.resolve(this.#typed(db, key).find((each) => nameOf(each.key) === nameOf(key))),
@@ -111,6 +111,12 @@ export class MemoryCluster extends FakeClient {
         return { key: bytesFromBinary(key), version: context.rows.version(db, key), ...content, ...ttl };
       },
     );
+  }
+
+  async *#listTyped(db: number, prefix: Key): AsyncGenerator<Listed> {
+    // No range has the empty key.
+    const found = this.#typed(db, prefix).filter(({ key }) => key.length > 0);
+    yield* found.map((each) => ({ ...each, collection: each.type }));
   }
 
   override async ring() {
@@ -187,7 +193,7 @@ export class MemoryCluster extends FakeClient {
   override async *list(prefix: Key, { collections = false }: ListOptions = {}) {
     const names = [...this.stored.keys()].filter((name) => name.startsWith(nameOf(prefix)));
     for (const name of names.sort()) yield this.stored.get(name)!;
-    if (collections) yield* this.#typed(0, prefix).map((each) => ({ ...each, collection: each.type }));
+    if (collections) yield* this.#listTyped(0, prefix);
     const error = this.failing.get("list");
     if (error !== undefined) throw await Promise.resolve(error);
   }

@@ -2,6 +2,7 @@
 
 import { assert } from "@std/assert";
 import { KvError } from "../../../core/client/package.ts";
+import type { Transport } from "../../../core/platform/ports.ts";
 import { Application } from "../../sim/application.ts";
 import { Stage } from "../../sim/stories/stage.ts";
 import { SimClock } from "../../sim/world/clock.ts";
@@ -95,7 +96,7 @@ export class PackageWorld {
 }
 
 /** Lets the application see every ring as one of release 0.9. */
-export function atLevel9(application: Started): Started {
+export function atLevel9<A extends { readonly transport: Transport }>(application: A): A {
   const { transport } = application;
   const lowered = <T>(reply: T): T => "clusterId" in Object(reply) ? { ...reply, level: 9 } : reply;
   const call = transport.call.bind(transport);
