@@ -258,6 +258,18 @@ Deno.test("sessions: any other write detaches a key", async () => {
   assertEquals(rows(), 3 * 3, "only the other session has rows");
 });
 
+Deno.test("sessions: RENAME, MOVE and COPY make a key of no session, without a TTL", async () => {
+  const { call, holder, listed, run } = await sessions();
+  const { session } = await holder(["renamed", "moved", "copied"]);
+  assertEquals(
+    await call("PTTL renamed; RENAME renamed new; MOVE moved 1; COPY copied copy"),
+    "-1; OK; 1; 1",
+  );
+  await run(session.close());
+  assertEquals(await listed(), ["copy", "new"]);
+  assertEquals(await call("PTTL new; PTTL copy; SELECT 1; PTTL moved"), "-1; -1; OK; -1");
+});
+
 Deno.test("sessions: keyspace notifications report the keys of a close and of a crash, and no other rows", async () => {
   const { connect, holder, newRouter, run, stage } = await sessions(1);
   const keyspaceEvents = new KeyspaceEvents();
