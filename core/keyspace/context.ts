@@ -13,7 +13,7 @@ import type { Garbage, KeyUse, Row, RowHead, RowType } from "./rows.ts";
 import { isSteps, type Steps } from "./steps.ts";
 import type { Following } from "../../proto/gen/kv/v1/ring.ts";
 
-/** The default limit on the reply bytes of a command, or of a batch, whose replies are not logged. */
+/** The limit on the replies of a batch that are not logged, and by default on that of any command. */
 export const REPLY_BYTES_MAX = 32 << 20;
 /** The default limit on the Lua heap of a script that runs on the event loop. */
 export const SCRIPT_BYTES_MAX = 64 << 20;
@@ -199,6 +199,8 @@ export interface Context {
     readonly isShortOfSpace?: boolean;
     /** The limit on the size of a reply. The default is {@link REPLY_BYTES_MAX}. */
     readonly replyBytesMax?: number;
+    /** A reply of more bytes than this is copied in steps. By default any reply is copied at once. */
+    readonly copiedBytesMax?: number;
     /** The memory that one command may hold, wherever it runs. By default there is no limit. */
     readonly commandBytesMax?: number;
     /** The limit on the Lua heap, by default {@link SCRIPT_BYTES_MAX}. The first script of a process fixes it. */
@@ -288,9 +290,9 @@ export function* unlessPageMissing<T>(work: () => T | Steps<T>): Steps<T | undef
 
 /** Throws a {@link Refusal} if a reply of this many bytes exceeds `limits.replyBytesMax`. */
 export function checkReplyBytes({ limits }: Pick<Context, "limits">, bytes: number): void {
-  const { replyBytesMax = REPLY_BYTES_MAX } = limits;
+  const { replyBytesMax = REPLY_BYTES_MAX, commandBytesMax = Infinity } = limits;
   if (bytes <= replyBytesMax) return;
-  throw new Refusal("too-large", `the reply exceeds the limit of ${replyBytesMax} bytes`);
+  throw bytes > commandBytesMax ? outOfMemory(commandBytesMax) : new ReplyTooLong(replyBytesMax);
 }
 
 /** Returns the error for a command that needs more memory than one may take. */
@@ -310,5 +312,12 @@ export class Refusal extends Abort {
     readonly reason?: ErrorReason,
   ) {
     super(message);
+  }
+}
+
+/** The error for a reply that is too long where the command runs. Another kind of run may allow for more. */
+export class ReplyTooLong extends Refusal {
+  constructor(replyBytesMax: number) {
+    super("too-large", `the reply exceeds the limit of ${replyBytesMax} bytes`);
   }
 }

@@ -1,5 +1,6 @@
 /** When the steps of a long loop yield. */
 
+import { lengthOf } from "../platform/bytes.ts";
 import type { Context } from "./context.ts";
 import { collected, type Steps } from "./steps.ts";
 
@@ -30,6 +31,32 @@ export function mapPaced<T, R>(
   if (fuel <= AT_ONCE_FUEL_MAX) return items.map(map);
   context.expect?.(fuel);
   return collected(items.values().map(map));
+}
+
+/** The bytes that {@link joinedPaced} copies in one step, and for 1 of fuel. */
+const COPIED_BYTES = { step: 1 << 20, perFuel: 2048 };
+
+/** Whether a reply of this size must be copied in steps. */
+export function isLongCopy({ limits }: Pick<Context, "limits">, bytes: number): boolean {
+  return bytes > (limits.copiedBytesMax ?? Infinity);
+}
+
+/** Joins the parts of a long reply in steps. */
+export function* joinedPaced(
+  context: Pick<Context, "spend">,
+  parts: readonly Uint8Array[],
+): Steps<Uint8Array> {
+  const whole = new Uint8Array(lengthOf(parts));
+  let at = 0;
+  for (const part of parts) {
+    for (let from = 0; from < part.length; from += COPIED_BYTES.step) {
+      const slice = part.subarray(from, from + COPIED_BYTES.step);
+      whole.set(slice, at);
+      at += slice.length;
+      yield context.spend(slice.length / COPIED_BYTES.perFuel);
+    }
+  }
+  return whole;
 }
 
 /** Tells a loop when to yield. */

@@ -1,8 +1,8 @@
 /** A JSON document in its stored form. This file opens its values, prints them, and moves them into nodes and out again. */
 
 import { TEXT_BYTES_MAX } from "../../platform/limits.ts";
-import { checkReplyBytes, type Context, Refusal } from "../context.ts";
-import { Pace } from "../pace.ts";
+import { checkReplyBytes, type Context, Refusal, REPLY_BYTES_MAX, ReplyTooLong } from "../context.ts";
+import { isLongCopy, Pace } from "../pace.ts";
 import type { Steps } from "../steps.ts";
 import type { Collection } from "../tree/collection.ts";
 import { type Container, TextContainer } from "./containers.ts";
@@ -48,6 +48,8 @@ export class TextBuilder {
 
   add(part: string): void {
     checkReplyBytes(this.context, this.#length += part.length);
+    // A string cannot be joined in steps, so a long one is left to a worker.
+    if (isLongCopy(this.context, this.#length)) throw new ReplyTooLong(REPLY_BYTES_MAX);
     if (this.#length > TEXT_BYTES_MAX) {
       throw new Refusal("too-large", `the JSON text exceeds ${TEXT_BYTES_MAX} bytes; read it in slices`);
     }

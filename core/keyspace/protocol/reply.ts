@@ -3,6 +3,7 @@
 import { bytesFromBinary, copyOf, joined, newBytes, readBinary, writeBinary } from "../../platform/bytes.ts";
 import { TEXT_BYTES_MAX } from "../../platform/limits.ts";
 import { checkReplyBytes, type Context } from "../context.ts";
+import { isLongCopy, joinedPaced } from "../pace.ts";
 import type { Steps } from "../steps.ts";
 
 export type Protocol = 2 | 3;
@@ -235,7 +236,12 @@ export function* encodeInSteps(
     parts.push(bytes);
     yield;
   }
-  return joined(parts);
+  return isLongCopy(context, total - bytesBefore) ? yield* joinedPaced(context, parts) : joined(parts);
+}
+
+/** Encodes a long bulk string, with pauses. */
+export function encodeBulkInSteps(content: Uint8Array, context: Pick<Context, "spend">): Steps<Uint8Array> {
+  return joinedPaced(context, [bytesFromBinary(`$${content.length}\r\n`), content, Uint8Array.of(CR, LF)]);
 }
 
 /** Encodes the replies one after the other, and yields them in parts, each with the number of its items. */

@@ -11,6 +11,7 @@ import {
   type Rows,
   unlessPageMissing,
 } from "../context.ts";
+import { isLongCopy } from "../pace.ts";
 import { dialectNamed, OWN_DIALECT } from "../json/dialect.ts";
 import { finished, isSteps, type Steps } from "../steps.ts";
 import type { Args } from "../protocol/args.ts";
@@ -29,6 +30,7 @@ import { RangeReply } from "./range_reply.ts";
 import {
   CommandError,
   encodeAll,
+  encodeBulkInSteps,
   encodeInSteps,
   encodePlain,
   encodeReply,
@@ -336,11 +338,14 @@ function* completeCalls(
     const sent = reply instanceof Blocked ? reply.timeoutReply : reply;
     const encoded = sent instanceof RangeReply
       ? (yield* unlessPageMissing(() => sent.encode(protocol, session, replyBytes))) ?? TRIAL_BYTES
+      : sent instanceof Uint8Array && isLongCopy(session, sent.length)
+      ? yield* encodeBulkInSteps(sent, session)
       : encodePlain(sent, protocol) ??
         (yield* encodeInSteps(sent, protocol, session, replyBytes));
     if (takeReply === undefined) replies.push(encoded);
     else takeReply(encoded);
-    session.spend(encoded.length >> 11);
+    // This pays for the copy into the unit's result, unless that takes steps, which pay for themselves.
+    if (!isLongCopy(session, encoded.length)) session.spend(encoded.length >> 11);
     checkReplyBytes(session, replyBytes += encoded.length);
   }
   return completionOf(session, replies, blocked);

@@ -10,7 +10,7 @@ import { keysOf } from "./command.ts";
 import { OK_BYTES, type Protocol } from "../protocol/reply.ts";
 import { commandNamed } from "./table.ts";
 import { Completion, type RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
-import { fieldBytes, Reader, Writer } from "../../../proto/wire.ts";
+import { Reader, Writer } from "../../../proto/wire.ts";
 
 /** The largest unit that fits into one message, with its scripts: 3 MiB of arguments and their framing. */
 export const REQUEST_BYTES_MAX = (3 << 20) + (512 << 10);
@@ -100,27 +100,17 @@ export function encodeCompletion(completion: Completion, unit: RedisUnit): Uint8
   const isOk = unit.multi ? unit.isBundle === true && replies.length === 0 : replies[0] === OK_BYTES;
   if (isOk && (hits ?? misses ?? script ?? footprint) === undefined) return NO_BYTES;
   const hasLongReplies = replies.length > 1 && replies.some(({ length }) => length > LONG_REPLY_BYTES);
-  return hasLongReplies ? encodeExactly(completion) : Completion.encode(completion).finish();
+  return hasLongReplies ? joined(partsOfCompletion(completion)) : Completion.encode(completion).finish();
 }
 
 /**
- * Encodes a completion into a buffer of the exact size. A `Writer` doubles its buffer, and would need up to three times
- * the size of the replies.
+ * Returns the parts of an encoded completion, without copying its replies. A `Writer` doubles its buffer, and would need
+ * up to three times their size.
  */
-function encodeExactly(completion: Completion): Uint8Array {
-  const rest = Completion.encode({ ...completion, replies: [] }).finish();
-  const whole = new Uint8Array(
-    completion.replies.reduce((sum, { length }) => sum + fieldBytes(length), rest.length),
-  );
-  let at = 0;
-  for (const reply of completion.replies) {
-    const head = replyHead(reply);
-    whole.set(head, at);
-    whole.set(reply, at + head.length);
-    at += head.length + reply.length;
-  }
-  whole.set(rest, at);
-  return whole;
+export function partsOfCompletion(completion: Completion): Uint8Array[] {
+  const parts = completion.replies.flatMap((reply) => [replyHead(reply), reply]);
+  parts.push(Completion.encode({ ...completion, replies: [] }).finish());
+  return parts;
 }
 
 /** Returns the protobuf tag and length that precede this reply in an encoded `Completion`, a unit's result. */

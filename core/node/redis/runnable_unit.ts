@@ -3,6 +3,7 @@
 import { permissionsOf } from "../../acl/rights.ts";
 import { type Context, type Rows, rowsWith } from "../../keyspace/context.ts";
 import { encodedRow } from "../../keyspace/drafts.ts";
+import { isLongCopy, joinedPaced } from "../../keyspace/pace.ts";
 import { numberCalls } from "../../keyspace/redis/call_numbers.ts";
 import type { Args } from "../../keyspace/protocol/args.ts";
 import { keyCountOf } from "../../keyspace/redis/command.ts";
@@ -10,10 +11,16 @@ import { FootprintRecorder } from "../../keyspace/redis/footprint.ts";
 import { asReplica, runReplay } from "../../keyspace/redis/replica.ts";
 import { runUnit } from "../../keyspace/redis/session.ts";
 import { commandNamed } from "../../keyspace/redis/table.ts";
-import { declaredKeys, declaresMoreThan, encodeCompletion, replyHead } from "../../keyspace/redis/unit.ts";
+import {
+  declaredKeys,
+  declaresMoreThan,
+  encodeCompletion,
+  partsOfCompletion,
+  replyHead,
+} from "../../keyspace/redis/unit.ts";
 import { type RowName, rowName } from "../../keyspace/rows.ts";
 import { isSteps, type Steps } from "../../keyspace/steps.ts";
-import { readBinary } from "../../platform/bytes.ts";
+import { lengthOf, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Caller } from "../../platform/ports.ts";
 import { checkDatabase } from "../../platform/spaces.ts";
@@ -85,7 +92,7 @@ export class RunnableRedisUnit implements RunnableUnit {
     }
     if (!unit.multi && calls.length === 0) return positionsOf(context.rows, unit.watched);
     if (unit.replay !== undefined) {
-      return this.#encodeAfter(runReplay(context, unit, unit.replay, caller.isAdmin), undefined);
+      return this.#encodeAfter(context, runReplay(context, unit, unit.replay, caller.isAdmin), undefined);
     }
     const recorder = unit.tracking && new FootprintRecorder(context, unit.tracking);
     if (recorder !== undefined) context = recorder.context;
@@ -102,7 +109,8 @@ export class RunnableRedisUnit implements RunnableUnit {
       permissionsOf(caller),
       sink && unit.multi && !unit.isBundle ? writerOf(sink) : undefined,
     );
-    return isSteps(result) ? this.#encodeAfter(result, recorder) : this.#encode(result, recorder);
+    if (isSteps(result)) return this.#encodeAfter(context, result, recorder);
+    return this.resultOf(this.#finish(result, recorder));
   }
 
   ranLarge(ms: number): void {
@@ -149,15 +157,21 @@ export class RunnableRedisUnit implements RunnableUnit {
     });
   }
 
-  *#encodeAfter(steps: Steps<Completion>, recorder: FootprintRecorder | undefined): Steps<Uint8Array> {
-    return this.#encode(yield* steps, recorder);
+  *#encodeAfter(
+    context: Context,
+    steps: Steps<Completion>,
+    recorder: FootprintRecorder | undefined,
+  ): Steps<Uint8Array> {
+    const completion = this.#finish(yield* steps, recorder);
+    if (!isLongCopy(context, lengthOf(completion.replies))) return this.resultOf(completion);
+    return yield* joinedPaced(context, partsOfCompletion(completion));
   }
 
-  #encode(completion: Completion, recorder: FootprintRecorder | undefined): Uint8Array {
+  #finish(completion: Completion, recorder: FootprintRecorder | undefined): Completion {
     this.stopwatch?.finish();
     if (recorder !== undefined) completion.footprint = recorder.footprint();
     if (completion.script !== undefined) numberCalls(completion.script);
-    return this.resultOf(completion);
+    return completion;
   }
 
   protected resultOf(completion: Completion): Uint8Array {

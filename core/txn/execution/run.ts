@@ -1,6 +1,6 @@
 /** One run of a batch: executes its units on an overlay, and says what became of each. */
 
-import { Abort, type Context, Refusal } from "../../keyspace/context.ts";
+import { Abort, type Context, Refusal, REPLY_BYTES_MAX, ReplyTooLong } from "../../keyspace/context.ts";
 import { ScriptMissing } from "../../keyspace/redis/command.ts";
 import type { RowName } from "../../keyspace/rows.ts";
 import { finished, isSteps, type Steps } from "../../keyspace/steps.ts";
@@ -120,7 +120,7 @@ export class Run implements RunHooks {
     this.reserves = batch.kind === "reserve";
     this.following = parts.ownership.ring?.following;
     this.beganMs = mode === "sliced" ? parts.clock.monotonicMs() : undefined;
-    this.limits = limitsOf(parts);
+    this.limits = limitsOf(parts, mode === "sliced" && mayBeLarge(batch.units[0]!));
     this.rows = new RunRows(parts, access, this);
     this.memory = new RunMemory(parts.memoryGuard, this.limits.replyBytesMax);
     this.misses = new RunMisses(parts, access, this.rows, mode);
@@ -379,9 +379,11 @@ export class Run implements RunHooks {
       const hasFinished = this.mode === "sliced" && outcome instanceof Uint8Array && rows.misses.length === 0;
       if (hasFinished) this.largeReply = outcome;
       else this.#rollBack();
-      // It would reach the same limit when it comes alone, and hold up all clients once more.
+      // It would reach the same limit when it comes alone, and hold up all clients once more. Only its reply may be longer.
       // One that has looked at a database may only need locks, which its run alone shows: see `LargeUnit.mayBeBrief`.
-      const hasReachedLimit = outcome instanceof Refusal || outcome === TOO_LARGE;
+      const hasReachedLimit = outcome instanceof Refusal
+        ? !(outcome instanceof ReplyTooLong)
+        : outcome === TOO_LARGE;
       return hasReachedLimit && rows.scanned === undefined
         ? { ...this.#large(), isLarge: true }
         : this.#large();
@@ -433,7 +435,12 @@ export class Run implements RunHooks {
       this.#rollBack();
       return this.#whenFull();
     }
-    if (!this.memory.admitsReply(reply.length, this.#replyBytes)) return this.#withoutRoom();
+    if (!this.memory.admitsReply(reply.length, this.#replyBytes)) {
+      if (reply.length <= REPLY_BYTES_MAX) return this.#withoutRoom();
+      // A worker makes fewer copies, so it may find room where waiting would not.
+      this.#rollBack();
+      return this.#large();
+    }
     this.#replyBytes += reply.length + 8;
     if (place?.isLast) (this.usedPlaceholders ??= new Set()).add(place.placeholder!);
     for (const claim of rows.claims) (claim.peek === undefined ? this.claims : this.peeked).push(claim);

@@ -9,6 +9,7 @@ import type { KeyAccess } from "../access.ts";
 import type { RunnableUnit } from "../batch.ts";
 import type { Overlay } from "./overlay.ts";
 import type { NodeParts, SlotParts } from "../slot.ts";
+import { finishedBytesMax } from "./thresholds.ts";
 import { writeLimitsOf } from "./write_limits.ts";
 
 /**
@@ -41,9 +42,17 @@ export interface LimitParts extends NodeParts {
   readonly owner: Pick<SlotParts["owner"], "slot" | "followerShortage" | "memoryShare">;
 }
 
-/** The limits that the commands of a run see. */
-export function limitsOf(parts: LimitParts): Context["limits"] & { readonly replyBytesMax: number } {
-  const { memoryGuard, engine, owner } = parts;
+/**
+ * The limits that the commands of a run see.
+ *
+ * @param mayGoOn whether the run is sliced, and a worker would begin its unit again beyond these limits
+ */
+export function limitsOf(
+  parts: LimitParts,
+  mayGoOn = false,
+): Context["limits"] & { readonly replyBytesMax: number } {
+  const { memoryGuard, engine, owner, config } = parts;
+  const replyBytesMax = mayGoOn ? Math.max(REPLY_BYTES_MAX, finishedBytesMax(config)) : REPLY_BYTES_MAX;
   // Spelled out: a spread would cost as much as a short command.
   const limits = writeLimitsOf(parts);
   return {
@@ -55,7 +64,8 @@ export function limitsOf(parts: LimitParts): Context["limits"] & { readonly repl
     databases: limits.databases,
     isShortOfSpace: engine.isShort || owner.followerShortage !== undefined ||
       owner.memoryShare >= MEMORY_SHARES.full,
-    replyBytesMax: Math.min(REPLY_BYTES_MAX, requestBytesMax(memoryGuard) + FRAMING_BYTES),
+    replyBytesMax: Math.min(replyBytesMax, requestBytesMax(memoryGuard) + FRAMING_BYTES),
+    copiedBytesMax: mayGoOn ? REPLY_BYTES_MAX : Infinity,
     commandBytesMax: commandBytesMax(memoryGuard),
     scriptBytesMax: scaled(SCRIPT_BYTES_MAX, memoryGuard),
   };
@@ -98,8 +108,12 @@ export class RunMemory {
   #nextCheckFuel = CHECK_FUEL;
   /** The least memory that commands have held at any check of the current unit. */
   #baseBytes = Infinity;
+  /** The most memory that is estimated from a unit's fuel. */
+  readonly #estimatedBytesMax: number;
 
-  constructor(private readonly guard: MemoryGuard | undefined, private readonly replyBytesMax: number) {}
+  constructor(private readonly guard: MemoryGuard | undefined, replyBytesMax: number) {
+    this.#estimatedBytesMax = Math.min(replyBytesMax, REPLY_BYTES_MAX);
+  }
 
   /**
    * Resets the checks for the next unit. Only Redis commands, which have an encoding, wait for memory; eviction, expiry
@@ -124,21 +138,21 @@ export class RunMemory {
     if (fuel < this.#nextCheckFuel && bytes <= SMALL_REPLY_BYTES) return true;
     this.#nextCheckFuel = fuel + CHECK_FUEL;
     // The unit's next step may copy all that it holds.
-    const heldBytes = Math.min(BYTES_PER_FUEL * fuel, this.replyBytesMax);
+    const heldBytes = Math.min(BYTES_PER_FUEL * fuel, this.#estimatedBytesMax);
     if (this.#guard?.hasRoom(heldBytes + bytes) ?? true) return true;
-    this.shortage = { bytes: COPIES_OF_REPLY * this.replyBytesMax, isGuess: true };
+    this.shortage = { bytes: COPIES_OF_REPLY * this.#estimatedBytesMax, isGuess: true };
     return false;
   }
 
   /**
    * Whether the unit holds so much that its next step could not copy it, so that it belongs in a worker. Its fuel tells
-   * little once that would allow for more than the largest reply, so the growth of the heap is measured instead.
+   * little once that would allow for more than the largest reply of a batch, so the growth of the heap is measured instead.
    */
   holdsTooMuch(fuel: number): boolean {
     const guard = this.#guard;
     if (guard === undefined || fuel < CHECK_FUEL) return false;
     this.#baseBytes = Math.min(this.#baseBytes, guard.workingBytes());
-    return BYTES_PER_FUEL * fuel > this.replyBytesMax && !guard.hasRoomToCopy(this.#baseBytes);
+    return BYTES_PER_FUEL * fuel > this.#estimatedBytesMax && !guard.hasRoomToCopy(this.#baseBytes);
   }
 
   /** Whether the unit's reply may join those that its batch has already. */

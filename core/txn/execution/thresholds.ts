@@ -27,7 +27,10 @@ export function finishedRowsMax({ largeRows }: Setting): number {
   return Math.max(largeRows + 4, Math.floor(largeRows ** 2 / 1024));
 }
 
-/** The most bytes with which a run that no record holds goes on, in order to be staged: by default 256 MiB. */
+/**
+ * The most bytes of changes with which a sliced run goes on in order to be staged, and the most bytes of its reply: by
+ * default 256 MiB.
+ */
 export function finishedBytesMax(setting: Setting): number {
   return 1024 * finishedRowsMax(setting);
 }

@@ -6,7 +6,10 @@ import type { Config } from "../../platform/config.ts";
 import type { Ring } from "../../ring/ring.ts";
 import { stampKeysOf } from "./stamp_keys.ts";
 
-export type WriteLimits = Omit<Context["limits"], "replyBytesMax" | "commandBytesMax" | "scriptBytesMax">;
+export type WriteLimits = Omit<
+  Context["limits"],
+  "replyBytesMax" | "copiedBytesMax" | "commandBytesMax" | "scriptBytesMax"
+>;
 
 interface Parts {
   readonly config: Pick<Config, "msn" | "hash" | "keyBytesMax" | "valueBytesMax" | "pieceBytes">;

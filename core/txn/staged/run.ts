@@ -42,6 +42,8 @@ const KEEPS_NAMES_MS = 2000;
  * served. A failover takes less.
  */
 const STALLED_PERIODS_MAX = 5;
+/** The bytes of a finished run's reply that are copied in one turn. */
+const COPIED_PER_TURN_BYTES = 8 << 20;
 
 /**
  * The exception that ends a large unit with an error reply, as when its worker has died or was killed, or a value is
@@ -247,7 +249,10 @@ export class StagedRun {
     messages: readonly (Message | KeyEvent)[],
   ): Steps<void> {
     const result = new LargeResult(reply.length);
-    result.add({ kind: "reply", bytes: reply });
+    for (let at = 0; at < reply.length; at += COPIED_PER_TURN_BYTES) {
+      if (at > 0) yield* this.#settled(this.parts.clock.nextSlice());
+      result.add({ kind: "reply", bytes: reply.subarray(at, at + COPIED_PER_TURN_BYTES) });
+    }
     result.add({ kind: "messages", messages });
     const messageCount = countEffective(messages);
     yield* this.#conclude(holder, { slots, replyBytes: reply.length, messageCount }, result);

@@ -184,7 +184,11 @@ export class Execution {
     const counts = new Map<string, number>();
     return {
       rows,
-      limits: { ...config, replyBytesMax: Math.min(REPLY_BYTES_MAX, memoryBytesMax) },
+      limits: {
+        ...config,
+        replyBytesMax: Math.min(REPLY_BYTES_MAX, memoryBytesMax),
+        commandBytesMax: memoryBytesMax,
+      },
       following: this.task.following,
       ringLevel: this.task.ringLevel,
       nowMs,

@@ -133,7 +133,7 @@ export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, n
       JOINED_BYTES_MAX: transactions.JOINED_BYTES_MAX, // The replies of a MULTI stay apart.
       UNCONFIRMED_READS_REPLY_BYTES_MAX: unconfirmedReads.REPLY_BYTES_MAX, // Further reads need a batch.
       TURN_BYTES: sendBuffer.TURN_BYTES, // Sending it takes several turns.
-      REPLY_BYTES_MAX: context.REPLY_BYTES_MAX, // The unit goes to a worker.
+      REPLY_BYTES_MAX: context.REPLY_BYTES_MAX, // It needs a sliced run, and is copied in steps.
     },
     changedRows: {
       WRITTEN_PER_STEP: pages.WRITTEN_PER_STEP, // Pages are written in steps.
@@ -194,6 +194,9 @@ export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, n
     },
   },
   lowered: {
+    replyBytes: {
+      slicedReplyBytesMax: largeSizes.finishedBytesMax(LOWERED), // The unit goes to a worker.
+    },
     changedRows: {
       finishedRowsMax: largeSizes.finishedRowsMax(LOWERED), // The unit goes to a worker.
     },

@@ -5,6 +5,20 @@ import { type Mutant, mutantsOf } from "./mutant.ts";
 export const SIZE_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core/txn", { test: "tests/unit/txn/going_on_test.ts" }, [
     [
+      "a sliced run may reply no more than a batch",
+      "execution/run.ts",
+      'limitsOf(parts, mode === "sliced" && mayBeLarge(batch.units[0]!))',
+      "limitsOf(parts)",
+      "a reply of 64 MB costs ten times as much as one of 32 MB",
+    ],
+    [
+      "a reply that is too long for a batch goes straight to a worker",
+      "execution/run.ts",
+      "!(outcome instanceof ReplyTooLong)",
+      "true",
+      "a reply of 64 MB costs ten times as much as one of 32 MB",
+    ],
+    [
       "the pages of a stopped run count as scratch pages",
       "execution/run_size.ts",
       "const fits = !isHopeless(overlay, publishedBytes) &&",
@@ -92,6 +106,13 @@ export const SIZE_MUTANTS: readonly Mutant[] = [
       "throw HOLDS_TOO_MUCH;",
       ";",
       "its next step outgrows the container",
+    ],
+    [
+      "a very long reply waits for room for all its copies",
+      "txn/execution/run.ts",
+      "if (reply.length <= REPLY_BYTES_MAX) return",
+      "return",
+      "it gets -OOM, although a worker has room for it",
     ],
   ]),
 ];

@@ -21,7 +21,7 @@ async function limitedWorld(msn: number) {
   const spies = new DisposableStack();
   spies.use(observe(Run.prototype, "spend", ({ limits }) => {
     if (limits.commandBytesMax === commandBytesMax(undefined)) {
-      Object.assign(limits, { commandBytesMax: BYTES_MAX });
+      Object.assign(limits, { commandBytesMax: BYTES_MAX, replyBytesMax: BYTES_MAX });
     }
   }));
   spies.use(observe(RunRows.prototype, "readPage", () => counts.pages++));
@@ -37,7 +37,9 @@ for (const msn of [1, 13]) {
     await w.send("hset", "hash", ...ELEMENTS.flatMap((element, i) => [`${i}`, element]));
     await w.send("zadd", "zset", ...ELEMENTS.flatMap((element, i) => [`${i}`, element]));
     for (const element of ELEMENTS) await w.send("xadd", "stream", "*", "field", element);
+    await w.send("set", "string", ELEMENTS.join(""));
     const commands = [
+      "get string",
       ...[
         "copy list new",
         "copy zset new",

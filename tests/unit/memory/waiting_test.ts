@@ -1,6 +1,7 @@
 /** What commands do while the memory budget has no room, on a simulated cluster and at a front end. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { REPLY_BYTES_MAX } from "../../../core/keyspace/context.ts";
 import { DataNode } from "../../../core/node/data_node.ts";
 import { Run } from "../../../core/txn/execution/run.ts";
 import { RunMemory } from "../../../core/txn/execution/run_memory.ts";
@@ -13,8 +14,8 @@ import { guardedHeap, MIB } from "./heap.ts";
 const VALUE = "x".repeat(100_000);
 
 /** A single slot whose key `big` has {@link VALUE}. */
-async function guardedWorld() {
-  const { heap, guard } = guardedHeap();
+async function guardedWorld(budgetBytes?: number) {
+  const { heap, guard } = guardedHeap(budgetBytes);
   using _ = intercept(DataNode.prototype, "start", (start, node) => {
     Object.assign(Reflect.get(node, "options").world, { memoryGuard: guard });
     return start();
@@ -111,4 +112,14 @@ Deno.test("no room: a command that could not copy what it holds goes to a worker
   });
   assertEquals([await call("sort list alpha store sorted"), workers], ["40", 1]);
   assert(mostBytes < 48 * MIB, `${mostBytes} bytes`);
+});
+
+Deno.test("no room: a very long reply that cannot be copied goes to a worker without waiting", async () => {
+  const { call } = await guardedWorld(2048 * MIB);
+  const count = 1 + Math.ceil(REPLY_BYTES_MAX / VALUE.length);
+  let workers = 0;
+  using _workers = observe(WorkerPool.prototype, "take", () => workers++);
+  using _room = intercept(RunMemory.prototype, "admitsReply", () => false);
+  const reply = await call(`mget${" big".repeat(count)}`);
+  assertEquals([reply.length, workers], [count * (VALUE.length + 1) - 1, 1]);
 });

@@ -1,6 +1,7 @@
 /** A long unit goes on past the limits of an ordinary run, and ends whichever way it takes. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { REPLY_BYTES_MAX } from "../../../core/keyspace/context.ts";
 import { upcomingAfter } from "../../../core/keyspace/tree/upcoming.ts";
 import { MOVABLE_STEP_FUEL_MAX, RunFuel, UNIT_FUEL_MAX } from "../../../core/txn/execution/run_fuel.ts";
 import { OVERLAY_BYTES_MAX, RECORD_ROWS_MAX } from "../../../core/txn/execution/run_size.ts";
@@ -98,6 +99,25 @@ for (const [largeRows, way] of [[16_384, "staged"], [4096, "workers"]] as const)
     assert(await w.call("llen saved; lindex saved -1") === `${length}; ${element}`);
   });
 }
+
+Deno.test("going on: a reply that is too long for a batch needs no worker", async (test) => {
+  using w = await countingWorld();
+  const count = Math.ceil(1.05 * REPLY_BYTES_MAX / 500_000);
+  const elements = Array.from({ length: count }, (_, i) => `${i}`.padEnd(500_000, "."));
+  for (const element of elements) await w.call(`rpush list ${element}; append string ${element}`);
+  await w.call(`set part ${elements[0]}`);
+  const replies = {
+    "lrange list 0 -1": elements.join(" "),
+    "get string": elements.join(""),
+    [`mget${" part".repeat(count)}`]: Array(count).fill(elements[0]).join(" "),
+    "getrange string 0 19999999; getrange string 20000000 -1": elements.toSpliced(40, 0, "; ").join(""),
+    [`lpop list ${count}`]: elements.join(" "),
+  };
+  for (const [command, reply] of Object.entries(replies)) {
+    await test.step(command.slice(0, 20), async () => assert(await w.call(command) === reply));
+  }
+  assertEquals([w.counts, await w.call("exists list")], [{ workers: 0, staged: 1 }, "0"]);
+});
 
 Deno.test("going on: a scan names only those of its next pages that a fetch takes", () => {
   let reads = 0;

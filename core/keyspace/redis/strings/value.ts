@@ -1,8 +1,9 @@
 /** The value of a string key, whether it is flat, in the key's row, or paged. */
 
 import { bytesFromBinary, writeBinary } from "../../../platform/bytes.ts";
-import { REPLY_BYTES_MAX } from "../../context.ts";
+import { checkReplyBytes } from "../../context.ts";
 import { encodedValue, type Value } from "../../drafts.ts";
+import { isLongCopy } from "../../pace.ts";
 import { isString, type Row, RowType } from "../../rows.ts";
 import type { Steps } from "../../steps.ts";
 import { chunkBytesOf, flatBytesMax, type PagingCause, rewrittenBytesMax } from "../../thresholds.ts";
@@ -197,10 +198,10 @@ export class StringValue {
   /** Like {@link read}, for a command that replies with the bytes. Many take steps. */
   readForReply(from = 0, to: number = this.length): Uint8Array | Steps<Uint8Array> {
     const length = Math.min(to, this.length) - from;
-    const { replyBytesMax = REPLY_BYTES_MAX } = this.session.limits;
-    // Steps cannot keep a longer reply on the event loop, and large chunks cost too little to need them.
-    const takesSteps = length > AT_ONCE_BYTES_MAX && length <= replyBytesMax && this.#paged !== undefined &&
-      !this.#hasLargerChunks("long-write");
+    checkReplyBytes(this.session, length);
+    // Large chunks cost too little to need steps, unless copying them does.
+    const takesSteps = length > AT_ONCE_BYTES_MAX && this.#paged !== undefined &&
+      (!this.#hasLargerChunks("long-write") || isLongCopy(this.session, length));
     return takesSteps ? this.#readInSteps(from, length) : this.read(from, to);
   }
 
