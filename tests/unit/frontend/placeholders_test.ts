@@ -2,6 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import type { Placement } from "../../../core/frontend/flow/hang_guard.ts";
+import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { Upstream } from "../../../core/router/upstream.ts";
 import { SlicedRun } from "../../../core/txn/execution/sliced_run.ts";
@@ -10,6 +11,8 @@ import { Transactions } from "../../../core/txn/transactions.ts";
 import { Connection } from "../router/world.ts";
 import { intercept } from "../txn/spies.ts";
 import { leave, scene } from "./scene.ts";
+
+await resetScripting();
 
 /** A cluster with slow commits, in which a large MULTI has the list `{a}held` for seconds. */
 async function behindMulti(placement: Placement, msn = 1) {
