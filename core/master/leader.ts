@@ -87,6 +87,8 @@ interface LeaderOptions {
   readonly policy?: MachinePolicy | undefined;
   /** The level at which this master founds a ring, and up to which it raises one. The default is `AUTOMATIC_LEVEL`. */
   readonly level?: number | undefined;
+  /** Returns whether the ring must keep its level for now. */
+  readonly holdsLevel?: () => boolean;
 }
 
 interface Waiting {
@@ -172,7 +174,7 @@ export class Leader {
     const areAllWell = view.lost.size === 0 && view.unfit.size === 0 &&
       view.known.size === view.registered.length;
     return areAllWell && !this.#watch.probes.isComparing && toAsk(view).length === 0 &&
-      reconcile(view, view.known, this.options.level) === undefined;
+      reconcile(view, view.known, this.#levelMax(view)) === undefined;
   }
 
   /** Stops all work, because another master may be active by now. */
@@ -252,10 +254,14 @@ export class Leader {
     if (this.halted !== undefined) return false;
     const view = this.#view();
     const answers = await this.#watch.ask(toAsk(view));
-    const decision = reconcile(view, answers, this.options.level);
+    const decision = reconcile(view, answers, this.#levelMax(view));
     if (decision !== undefined) await this.#execute(decision);
     await this.#writeLabels();
     return decision !== undefined;
+  }
+
+  #levelMax({ ring }: View): number | undefined {
+    return this.options.holdsLevel?.() ? ring.level : this.options.level;
   }
 
   /**

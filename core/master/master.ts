@@ -102,6 +102,8 @@ interface MasterOptions extends ServerOptions, TlsStagesOptions {
   readonly archiver?: ((host: ArchiverHost) => HostedArchiver) | undefined;
   /** Called before this master creates a cluster. If it rejects with a KvError, the master stops. */
   readonly checkFounding?: () => Promise<void>;
+  /** If true, this master raises the ring's level only after {@link Master.releaseLevel}. */
+  readonly holdsLevel?: boolean;
 }
 
 /**
@@ -140,6 +142,7 @@ export class Master implements SessionUser {
   /** The active master's control loop, while this master holds the lock. */
   #leader: Leader | undefined;
   #inChargeSinceMs = 0;
+  #holdsLevel: boolean;
   #stopping: Promise<void> | undefined;
 
   constructor(private readonly options: MasterOptions) {
@@ -147,6 +150,7 @@ export class Master implements SessionUser {
     this.access = new RingAccess(this.#rings, () => true, options.credentials);
     this.#paths = pathsBelow(config.root);
     this.#id = world.random.uuid();
+    this.#holdsLevel = options.holdsLevel ?? false;
     this.#startedMs = world.clock.monotonicMs();
     this.#time = new OwnTime(world.clock, world.isAlone);
     this.#loop = new SessionLoop(options, POLL_PERIOD_MS, this);
@@ -229,6 +233,12 @@ export class Master implements SessionUser {
     );
     this.#archiving.archiver?.start();
     this.#graceful.onBegin(this.#loop.wake);
+    this.#loop.wake();
+  }
+
+  /** Lets this master raise the ring's level from now on. */
+  releaseLevel(): void {
+    this.#holdsLevel = false;
     this.#loop.wake();
   }
 
@@ -536,6 +546,7 @@ export class Master implements SessionUser {
       wake: this.#loop.wake,
       policy: this.options.policy,
       level: this.options.level,
+      holdsLevel: () => this.#holdsLevel,
     });
     this.#loop.wake();
   }

@@ -18,6 +18,7 @@ import { DataNode } from "../node/data_node.ts";
 import { joinAddress, splitAddress } from "../platform/address.ts";
 import type { Config } from "../platform/config.ts";
 import type { Address, Clock, Disk, World } from "../platform/ports.ts";
+import { AUTOMATIC_LEVEL } from "../ring/features.ts";
 import type { SetMaxmemoryRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type { Announcement, Launch } from "../../proto/gen/kv/v1/kv.ts";
 import { withMigratedRing } from "../upgrade/ring.ts";
@@ -25,6 +26,9 @@ import type { PortRules } from "../../proto/gen/kv/v1/databases.ts";
 
 /** How long one attempt to renew the machines' secret may take. */
 const RENEWAL_MS = 60_000;
+/** How long a standalone server waits for its ring's new level, before it serves at the old one. */
+const LEVEL_WAIT_MS = 2000;
+const LEVEL_POLL_MS = 5;
 
 type ArchiverFactory = (host: ArchiverHost) => HostedArchiver;
 
@@ -130,7 +134,7 @@ export class Server<W extends World> {
     else if (!isAlone || disk.exists(this.#nodeDirectory)) port.listenSoon();
     const world = { ...await this.options.worldOf("node"), isAlone };
     this.#clock = world.clock;
-    const node = await this.#startNode(world, file);
+    const { node, master } = await this.#startNode(world, file);
     const parts: ServerParts = {
       ...world,
       node,
@@ -140,6 +144,7 @@ export class Server<W extends World> {
     };
     await this.#fill(parts, file);
     if (sources !== undefined) await sources.supersedeFiles(parts);
+    await raiseLevel(master, parts);
     this.#started.add(() => port.close());
     await port.openBeside(node.address, world);
     return parts;
@@ -150,7 +155,7 @@ export class Server<W extends World> {
   }
 
   /** Starts the coordinator, the master and the node. Resolves when the node is ready. */
-  async #startNode(world: W, file: PendingFile | undefined): Promise<DataNode> {
+  async #startNode(world: W, file: PendingFile | undefined): Promise<{ node: DataNode; master: Master }> {
     const { config, credentials, machine, machine: { isAlone }, monitor, sources } = this.options;
     const started = this.#started;
     const masterWorld = { ...await this.options.worldOf("master"), isAlone };
@@ -186,6 +191,7 @@ export class Server<W extends World> {
       sharedSecret: joined.sharedSecret,
       ...machine.master,
       gracefulStop: started.gracefulStop,
+      holdsLevel: true,
       isBesideOwner: () => node.ownsAll,
       isBesideStraggler: () => node.isStraggler,
       renewSecret: (endId) => this.#renewSecret(world, coordination, endId),
@@ -201,7 +207,7 @@ export class Server<W extends World> {
     // Otherwise the master would see its only node fail.
     if (isAlone) started.add(() => master.stop());
     else started.add(() => master.stopArchiver());
-    return node;
+    return { node, master };
   }
 
   /**
@@ -283,5 +289,18 @@ export class Server<W extends World> {
       hostMemoryBytes: this.options.hostMemoryBytes,
       pod: this.options.pod,
     };
+  }
+}
+
+/**
+ * Lets the master raise the ring's level, which locks the previous release out. So it comes after all that can refuse
+ * the start. A standalone server waits for it, so that its first client has all features.
+ */
+async function raiseLevel(master: Master, parts: ServerParts): Promise<void> {
+  const { clock, isAlone } = parts;
+  master.releaseLevel();
+  const untilMs = clock.monotonicMs() + LEVEL_WAIT_MS;
+  while (isAlone && ringOf(parts).level < AUTOMATIC_LEVEL && clock.monotonicMs() < untilMs) {
+    await clock.sleep(LEVEL_POLL_MS);
   }
 }

@@ -1,7 +1,9 @@
 /** Today's `kv server` on what earlier ones have left: a standalone server's directory, a backup, an archive, and three machines. */
 
 import { assertAlmostEquals, assertEquals } from "@std/assert";
+import { readSavedNode } from "../../core/coordination/embedded.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
+import { AUTOMATIC_LEVEL, OLDEST_LEVEL } from "../../core/ring/features.ts";
 import { bytesOf, type Fixture, loadFixture, unpack } from "../releases/fixtures.ts";
 import {
   assertUser,
@@ -67,6 +69,21 @@ for (const name of LONE_SERVERS) {
     await assertWhole(server, fixture);
   });
 }
+
+Deno.test("a start that is refused leaves the ring at the level of the previous release", async () => {
+  const fixture = loadFixture(`${RELEASES.at(-1)}-server`);
+  await using directory = await TempDirectory.make();
+  unpack(fixture, systemDisk, directory.path);
+  const storedLevel = () =>
+    JSON.parse(readSavedNode(systemDisk, `${directory.path}/kv-server/coordinator`, "/kv/ring")!.data).level;
+  await using refused = startAlone(directory.path, ...fixture.flags, "--replicaof", ownHost(2), "6379");
+  await refused.process.errorLine(/whose data would replace/);
+  await refused.process.ended();
+  assertEquals(storedLevel(), OLDEST_LEVEL);
+  await using server = startAlone(directory.path, ...fixture.flags);
+  await assertWhole(server, fixture);
+  await eventually("the level is raised", () => storedLevel() === AUTOMATIC_LEVEL);
+});
 
 for (const name of ["archive-1", ...releasesFrom("0.5").map((release) => `${release}-archive`)]) {
   Deno.test(`${name} is verified, and restored whole`, async () => {

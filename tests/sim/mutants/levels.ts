@@ -12,6 +12,13 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
       "an older member acknowledges records that it cannot apply",
     ],
   ]),
+  ...mutantsOf("core", { test: "tests/e2e/released_servers_test.ts", filter: "a start that is refused" }, [[
+    "levels: a server raises the level before its start can be refused",
+    "server/server.ts",
+    "holdsLevel: true,",
+    "",
+    "after a refused start, neither release runs with the same configuration",
+  ]]),
   ...mutantsOf("core", { test: "tests/unit/acl/passwords_test.ts", filter: "lacks the machines" }, [[
     "levels: a server without a ring gives keys to a caller without the secret",
     "cluster/credentials.ts",
