@@ -206,7 +206,7 @@ export const httpFlag = flag(
 
 export const insecureFlag = flag(
   "insecure",
-  "listen on a non-loopback address without TLS; every client that reaches it has full access",
+  "listen on a non-loopback address without TLS; traffic is readable, and without a password anybody has full access",
 );
 
 /** The flags of every command that runs a server, besides `addr`. */

@@ -33,7 +33,7 @@ export function checkProtected(address: Address, flags: FlagValues, config: TlsS
   if (!mayBePlain(config) || flags.boolean("insecure") || isLoopback(address)) return;
   throw new KvError(
     "refused",
-    `${address} is reachable from the network, and without TLS any client may do everything. ` +
+    `${address} is reachable from the network, and without TLS others can read and change its traffic, passwords included. ` +
       unprotectedAdvice(config),
   );
 }
