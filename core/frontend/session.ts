@@ -187,8 +187,10 @@ export interface EventSetting {
   readonly text: string;
   /** Sets the classes of events at this front end. The text must be valid. */
   set(text: string): Promise<void>;
-  /** Puts a valid text into the ring. Resolves with false if the caller must still `set` it. */
-  store(text: string, client: Client): Promise<boolean>;
+  /** Whether the newest known ring has this valid text already. */
+  isStored(text: string): boolean;
+  /** Puts a valid text into the ring, and then sets it here. */
+  store(text: string, client: Client): Promise<void>;
 }
 
 /** The redis.conf that `kv server` was started with. */

@@ -80,19 +80,21 @@ export async function changeInRing(
   await setMaxmemory(session, changes.maxmemory, changes["maxmemory-policy"]);
 }
 
-/** Sets `notify-keyspace-events` for the cluster. The change holds at this front end even if no master stores it. */
+/**
+ * Sets `notify-keyspace-events` for the cluster. Libraries send their value at each start, so one that the ring has
+ * already is accepted without a master.
+ */
 async function setEvents(session: ClientSession, classes: string): Promise<void> {
-  const { account, server: { keyspaceEvents }, world: { clock, log } } = session;
-  const stored = keyspaceEvents.store(classes, account.client).catch((error) => {
-    if (!(error instanceof KvError) || error.code === "forbidden") throw error;
-    log("warn", "notify-keyspace-events may have changed only at this front end; set it again", {
-      error: error.message,
-    });
+  const { account, server: { keyspaceEvents }, world: { clock } } = session;
+  const wasStored = keyspaceEvents.isStored(classes);
+  const storing = keyspaceEvents.store(classes, account.client).then(() => true, (error) => {
+    if (!wasStored || !(error instanceof KvError) || error.code === "forbidden") throw error;
+    return false;
   });
   const late = Promise.withResolvers<void>();
-  const isStored = await Promise.race([stored, late.promise]).finally(
-    clock.after(MASTER_WAIT_MS, late.resolve),
-  );
-  // A stored value is set again only to wait until the owners know it.
-  await keyspaceEvents.set(isStored ? keyspaceEvents.text : classes);
+  const cancel = wasStored ? clock.after(MASTER_WAIT_MS, late.resolve) : undefined;
+  const hasReply = await Promise.race([storing, late.promise]).finally(cancel);
+  // After a reply or a newer ring, the value is set again only to wait until the owners know it.
+  const isCurrent = hasReply || !keyspaceEvents.isStored(classes);
+  await keyspaceEvents.set(isCurrent ? keyspaceEvents.text : classes);
 }

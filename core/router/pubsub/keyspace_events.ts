@@ -15,8 +15,9 @@ export class KeyspaceEvents {
   #ring: Ring | undefined;
   #newestVersion = -1;
   #wasSet = false;
-  /** The number of calls of `store` that have not ended. At most one of them is in flight. */
+  /** The number of calls of `store` so far, and the outcome of the last one. */
   #storeCount = 0;
+  #lastStore: Promise<void> | undefined;
   readonly #stores = new Serial();
 
   /**
@@ -43,36 +44,37 @@ export class KeyspaceEvents {
     this.#newestVersion = version;
     this.#ring = ring;
     const isNew = before === undefined ? !this.#wasSet : keyspaceEvents !== before.keyspaceEvents;
-    if (isNew && keyspaceEvents !== undefined && !this.#hasWaitingChange) void this.set(keyspaceEvents);
+    if (isNew && keyspaceEvents !== undefined) void this.set(keyspaceEvents);
+  }
+
+  /** Whether the newest known ring has this value already. */
+  isStored(text: string): boolean {
+    const stored = this.#ring?.keyspaceEvents;
+    return stored !== undefined && eventsText(lettersOf(stored)) === eventsText(lettersOf(text));
   }
 
   /**
    * Has the master store a value of `notify-keyspace-events` in the ring. Calls run one at a time, so that a slow one
-   * cannot undo a later one.
+   * cannot undo a later one. A waiting call that a later one supersedes is not sent, and has the outcome of that one.
    *
-   * Resolves with true if the ring has taken the value, and this setting now follows the ring.
+   * Resolves when the ring has taken the value, and this setting follows the ring.
    */
-  store(text: string, client: Client): Promise<boolean> {
-    this.#storeCount++;
-    return this.#stores.run(() => this.#send(text, client).finally(() => this.#storeCount--));
+  store(text: string, client: Client): Promise<void> {
+    const number = ++this.#storeCount;
+    const sending = this.#stores.run(async () => {
+      if (number < this.#storeCount) return false;
+      await this.#send(text, client);
+      return true;
+    });
+    return this.#lastStore = sending.then((isSent) => isSent ? undefined : this.#lastStore);
   }
 
-  /**
-   * Whether a later call of `store` is waiting. Its value supersedes both the one in flight and the one in the ring.
-   */
-  get #hasWaitingChange(): boolean {
-    return this.#storeCount > 1;
-  }
-
-  async #send(text: string, client: Client): Promise<boolean> {
-    if (this.#hasWaitingChange) return false;
+  async #send(text: string, client: Client): Promise<void> {
     this.adopt(await client.ring());
     // The master is asked even if the value seems to hold already, since this front end may have missed a change.
     this.adopt(await client.admin.setKeyspaceEvents(text));
-    if (this.#hasWaitingChange) return false;
     // The newest ring may already hold a later change by another front end.
     void this.set(this.#ring!.keyspaceEvents ?? text);
-    return true;
   }
 
   /** The setting as CONFIG GET reports it. */

@@ -220,7 +220,7 @@ Deno.test("notify-keyspace-events reaches the other front ends although it was s
   await stage.pass(100);
   master.kill("process");
   stage.cluster.scheduler.after(200, () => master.start());
-  assert(await run(new KeyspaceEvents().store("Ex", client)));
+  await run(new KeyspaceEvents().store("Ex", client));
   await stage.until("the other front end has the value", () => far.text === "xE");
 });
 
