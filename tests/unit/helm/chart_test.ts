@@ -119,6 +119,7 @@ Deno.test("chart: the notes warn of a missing password, and of ignored values", 
   }
   assertNotMatch(notes({ args: ["--maxmemory", 1], config: "# requirepass >x" }), /seems to have/);
   assertNotMatch(notes({ passwordSecret: "kv" }, "--is-upgrade"), /Warning|delete pod/);
+  assertMatch(notes({ reads: "leased" }, "--is-upgrade"), /Warning: reads is leased/);
   assertMatch(
     notes({ passwordSecrets: "kv" }, "--is-upgrade"),
     /Warning: .* ignores them: passwordSecrets\./,
