@@ -113,3 +113,14 @@ function usageOf(view: ClusterView, ref: NodeRef): string {
   if (memoryBytesMax === undefined) return "it has no budget now";
   return `${size(memoryBytes)} of ${size(memoryBytesMax)} are in use`;
 }
+
+/** A note while an import or a restore has lifted `maxmemory`. One that was interrupted leaves it so. */
+export function liftedMaxmemory({ ring: { maxmemory } }: ClusterView): string[] {
+  if (maxmemory?.bytes !== 0 || maxmemory.raisedFrom === undefined) return [];
+  return [
+    `An import or a restore has lifted the maxmemory of ${
+      size(maxmemory.raisedFrom)
+    }, so nothing is evicted. ` +
+    "If it no longer runs, repeat it, or set the limit with CONFIG SET maxmemory.",
+  ];
+}

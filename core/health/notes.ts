@@ -3,7 +3,7 @@
 import { archiveNotes } from "./archive.ts";
 import { buildNotes, leftOutNotes } from "./indexes.ts";
 import { leftOpenNotes } from "./logins.ts";
-import { overbookedHosts } from "./memory.ts";
+import { liftedMaxmemory, overbookedHosts } from "./memory.ts";
 import { oneDiskNotes } from "./one_disk.ts";
 import { differentSettings } from "./settings.ts";
 import { tlsNotes } from "./tls.ts";
@@ -24,6 +24,7 @@ export function notesOn(view: ClusterView, isAvailable: boolean): string[] {
     ...differentSettings(view),
     ...overload(view),
     ...overbookedHosts(view),
+    ...liftedMaxmemory(view),
     ...drains(view),
     ...buildNotes(view),
     ...leftOutNotes(view),

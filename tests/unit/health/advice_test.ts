@@ -140,3 +140,13 @@ Deno.test("status: settings that must match and differ get a warning, and a serv
   );
   assertEquals(health(told).state, "healthy");
 });
+
+Deno.test("status: a maxmemory that a load has lifted gets a note", () => {
+  const told = new Told();
+  const notesWith = (bytes: number, raisedFrom?: number) => {
+    told.ring = { ...told.ring, maxmemory: { bytes, policy: "allkeys-lru", raisedFrom } };
+    return health(told).notes.filter((note) => note.includes("maxmemory")).join();
+  };
+  assertMatch(notesWith(0, 2 ** 30), /has lifted the maxmemory of 1/);
+  assertEquals([notesWith(0), notesWith(2 ** 31, 2 ** 30)], ["", ""]);
+});
