@@ -3,6 +3,7 @@
 import { recordsFollowing } from "./features.ts";
 import { limitThatFits, raisedTo, withMaxmemory } from "./maxmemory.ts";
 import { KvError, partialCopyText } from "../platform/errors.ts";
+import { SINGLE_SLOT } from "../platform/limits.ts";
 import type { Ring } from "./ring.ts";
 import type { SetFollowingRequest } from "../../proto/gen/kv/v1/admin.ts";
 
@@ -42,6 +43,15 @@ function withFollowed(ring: Ring, source: string | undefined): Ring {
   if (source === undefined || source.startsWith("/") || !recordsFollowing(ring)) return ring;
   const others = followedBy(ring).filter((each) => each !== source);
   return { ...ring, followed: [...others, source].slice(-FOLLOWED_MAX).join(" ") };
+}
+
+/**
+ * Returns a number that grows with each unclean election and forced owner, after which a slot may lack writes that the
+ * checkpoint counts as applied. A single slot loses the checkpoint along with them, so its number is always 0.
+ */
+export function lossMarkOf({ slots }: Pick<Ring, "slots">): number {
+  if (slots.length === SINGLE_SLOT) return 0;
+  return slots.reduce((sum, { lineage = 0, alone }) => sum + Math.max(lineage, alone?.at(-1)?.epoch ?? 0), 0);
 }
 
 /** Returns the error for a read while the cluster has only a part of the Redis that it follows, and otherwise undefined. */

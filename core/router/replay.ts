@@ -14,7 +14,7 @@ import { readBinary } from "../platform/bytes.ts";
 import { KvError, reasonOf } from "../platform/errors.ts";
 import type { World } from "../platform/ports.ts";
 import { recordsFollowing } from "../ring/features.ts";
-import { OTHER_WRITER } from "../ring/following.ts";
+import { lossMarkOf, OTHER_WRITER } from "../ring/following.ts";
 import type { SetFollowingRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type { Completion, RedisUnit, Replay } from "../../proto/gen/kv/v1/redis.ts";
 import type { Following } from "../../proto/gen/kv/v1/ring.ts";
@@ -28,6 +28,9 @@ const RETRY_MS = 250;
  * A live one renews it every second.
  */
 export const SILENT_MS = 10_000;
+
+const MAY_LACK_WRITES = "kv may have lost writes of the source, by an unclean election or a forced owner. " +
+  "To start over, run kv import --unfollow, and follow again with --replace";
 
 export interface ReplayParts extends Pick<World, "clock" | "random"> {
   readonly client: Client;
@@ -109,6 +112,8 @@ export interface PsyncCheckpoint extends LinkCheckpoint {
   readonly cluster?: ClusterCheckpoint | undefined;
   /** When the checkpoint was written, in Unix time. A writer that is alive renews it. */
   readonly atMs?: number;
+  /** The ring's `lossMarkOf` when the following began. */
+  readonly lossMark?: number;
 }
 
 /**
@@ -225,11 +230,16 @@ export class Replayer {
    * Runs commands of the followed Redis, and atomically applies `change` to the stored checkpoint of its stream. Only
    * one commit may be in flight at a time. Resolves with warnings of the search indexes that are left out.
    * Owners refuse reads before a checkpoint says that the copy is partial, and answer them before one says otherwise.
+   *
+   * @throws KvError `refused` if the cluster may have lost writes since the following began, unless `change` stops it
    */
   async commit(change: PsyncCheckpoint, db = 0, calls: readonly Args[] = []): Promise<string[]> {
-    const next = { ...this.checkpoint, ...change, atMs: Math.floor(this.parts.clock.wallMs()) };
+    const ring = await this.parts.client.ring();
+    const lossMark = lossMarkOf(ring);
+    const next = { lossMark, ...this.checkpoint, ...change, atMs: Math.floor(this.parts.clock.wallMs()) };
+    if (lossMark > next.lossMark && change.state !== "stopped") throw new KvError("refused", MAY_LACK_WRITES);
     const { isPartial = false } = next;
-    if (isPartial !== this.#isPartial && recordsFollowing(await this.parts.client.ring())) {
+    if (isPartial !== this.#isPartial && recordsFollowing(ring)) {
       await this.#renewWriter(isPartial);
     }
     return await this.#swap(JSON.stringify(next).replaceAll(/[^ -~]/g, "?"), db, calls, next);

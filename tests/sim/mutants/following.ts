@@ -13,6 +13,13 @@ export const FOLLOWING_MUTANTS: readonly Mutant[] = [
     "false &&",
     "an existing key reads as absent",
   ]]),
+  ...mutantsOf("core", { test: "tests/unit/remote/following_test.ts", filter: "after a forced owner" }, [[
+    "following: the writer goes on after a loss of writes",
+    "router/replay.ts",
+    "lossMark > next.lossMark &&",
+    "false &&",
+    "kv takes over from a Redis with a part of its writes",
+  ]]),
   ...mutantsOf("core", { test: "tests/unit/server/maxmemory_test.ts", filter: "refuses the directive" }, [[
     "following: a server with keys ignores replicaof",
     "server/replica.ts",

@@ -6,7 +6,7 @@ import { Migration } from "../../sim/following/migration.ts";
 import { runFollowingSeed } from "../../sim/following/run.ts";
 import { messageOf } from "../../../core/platform/errors.ts";
 import { RedisCalls } from "../../../core/router/calls.ts";
-import { Replayer, unfollow } from "../../../core/router/replay.ts";
+import { readCheckpoint, Replayer, unfollow } from "../../../core/router/replay.ts";
 
 async function following(seed: number): Promise<Migration> {
   const migration = new Migration(seed);
@@ -43,6 +43,39 @@ Deno.test("following: a source that has lost its keys takes none from the cluste
   assertMatch(reason, /with only 1 keys, so kv keeps its \d+ keys/);
   await migration.expectKeys(before);
 });
+
+for (const [seed, slots] of [[1, "several slots"], [2, "one slot"]] as const) {
+  Deno.test(`following: after a forced owner, a cluster of ${slots} stops or is whole`, async () => {
+    const migration = await following(seed);
+    const { cluster, follower, parts: { client, backend } } = migration;
+    const [behind, ...others] = cluster.nodes;
+    const entries = () => cluster.rings.ring!.slots;
+    migration.onGivingUp = () => {};
+    follower.retired = true;
+    behind!.kill("process");
+    await migration.writeFor(1000);
+    await migration.untilCaughtUp();
+    for (const node of others) node.kill("process");
+    behind!.start();
+    await migration.writeFor(5000);
+    await migration.finish(client.admin.forceOwner({
+      slots: entries().map(({ epoch, isrSeq }, slot) => ({ slot, epoch, isrSeq })),
+      node: behind!.program!.self,
+      by: "a test",
+      ownerIsDead: true,
+      acceptEmpty: false,
+    }));
+    // The operator has given up what kv had acknowledged to the source.
+    migration.primary.dropReplica();
+    migration.primary.acknowledged = undefined;
+    for (const node of others) node.start();
+    if (entries().length === 1) return await migration.expectEqual();
+    await migration.until("the follower stops", () => !follower.alive);
+    const { state, error = "" } = await migration.finish(readCheckpoint(backend));
+    assertEquals(state, "stopped");
+    assertMatch(error, /may have lost writes/);
+  });
+}
 
 Deno.test("following: only a restart of the source or an overflow of its backlog costs a snapshot", async () => {
   const migration = await following(2);
