@@ -76,11 +76,24 @@ copy_modules() {
   cp "$unpacked"/*.* "$1" && sync "$1"/*
 }
 
+# Deno parses every module that its cache lacks, and a server would keep 100 MiB from that, beyond its memory budget.
+# So other processes fill the cache. Modules of over 300 KiB go one by one: all at once would outgrow a small container.
+fill_cache() {
+  [ ! -e "$program/deno-dir/filled" ] || return 0
+  set -- env DENO_DIR="$program/deno-dir" DENO_NO_UPDATE_CHECK=1 \
+    "$unpacked/deno" cache --quiet --no-config --no-lock --no-npm --no-remote
+  find "$program" -maxdepth 1 -name '*.js' -size +600 -exec "$@" {} \;
+  "$@" "$program"/*.js && touch "$program/deno-dir/filled"
+}
+
 complete || unpack
 own
 program=$unpacked
 # An image has the program in a place of its own, and this script without the archive.
-if kv_serves "$@" && [ "${is_installed:-}" != yes ] && kv_keep "$hash" has_modules copy_modules; then program=$kv_kept; fi
+if kv_serves "$@" && [ "${is_installed:-}" != yes ] && kv_keep "$hash" has_modules copy_modules; then
+  program=$kv_kept
+  fill_cache >/dev/null 2>&1 || true
+fi
 
 # The entry point of the image replaces itself by another program, which only a shell can do.
 if [ "${1:-}" = entrypoint ]; then

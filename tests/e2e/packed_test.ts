@@ -58,17 +58,15 @@ Deno.test({
   },
 });
 
-/** Packs a program as scripts/build does. The program only says that all of it is there. */
-async function packLittle(directory: string): Promise<string> {
+/** A runtime that only says that all of the program is there. */
+const LITTLE_RUNTIME =
+  '#!/bin/sh\ncat "${0%/*}/main.js" "${0%/*}/part.js" && echo kv 1 && echo "${SHOW:+$DENO_DIR $*}" | tr -d "\\n" >&2\n';
+
+/** Packs a program as scripts/build does, with a script in place of Deno. */
+async function packLittle(directory: string, runtime = LITTLE_RUNTIME): Promise<string> {
   const payload = `${directory}/payload`;
   await Deno.mkdir(payload);
-  await Deno.writeTextFile(
-    `${payload}/deno`,
-    '#!/bin/sh\ncat "${0%/*}/main.js" "${0%/*}/part.js" && echo kv 1 && echo "${SHOW:+$DENO_DIR $*}" | tr -d "\\n" >&2\n',
-    {
-      mode: 0o755,
-    },
-  );
+  await Deno.writeTextFile(`${payload}/deno`, runtime, { mode: 0o755 });
   for (const file of ["main.js", "part.js"]) await Deno.writeTextFile(`${payload}/${file}`, "");
   const tar = new Deno.Command("tar", { args: ["-C", payload, "-czf", "-", "."] });
   const archive = (await tar.output()).stdout;
@@ -218,6 +216,17 @@ Deno.test("packed: a server runs from a copy outside the cache, and a command fr
   ]);
   const unwritable = { XDG_STATE_HOME: program, TMPDIR: directory.path };
   assertEquals(await placesOf(["server"], unwritable), [`${directory.path}/kv-programs-${Deno.uid()}`]);
+});
+
+Deno.test("packed: another process parses the modules before a server's first start, and only then", async () => {
+  await using directory = await TempDirectory.make();
+  const runtime = '#!/bin/sh\nmkdir -p "$DENO_DIR" && echo "$1" >> "$HOME/calls"\n';
+  const program = await packLittle(directory.path, runtime);
+  for (const command of ["get", "server", "server"]) {
+    await new Deno.Command(program, { args: [command], clearEnv: true, env: { HOME: directory.path } })
+      .output();
+  }
+  assertEquals(Deno.readTextFileSync(`${directory.path}/calls`), "run\ncache\nrun\nrun\n");
 });
 
 Deno.test("packed: a server's start deletes the old copies that no server runs", async () => {
