@@ -3,7 +3,8 @@
 import { readBinary } from "../../platform/bytes.ts";
 import type { Collection } from "../tree/collection.ts";
 import { copyBytes, DamagedCollection, decodeUint, encodeUint, PAGE_BYTES } from "../tree/page.ts";
-import type { LeafRange, Tree } from "../tree/tree.ts";
+import type { LeafRange } from "../tree/scan.ts";
+import type { Tree } from "../tree/tree.ts";
 import { Container } from "./containers.ts";
 import { COMMA, isContainer, type Json, REFERENCE } from "./text.ts";
 

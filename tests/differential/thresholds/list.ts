@@ -19,6 +19,7 @@ import * as valueSizes from "../../../core/keyspace/thresholds.ts";
 import * as memberMap from "../../../core/keyspace/tree/member_map.ts";
 import * as page from "../../../core/keyspace/tree/page.ts";
 import * as pages from "../../../core/keyspace/tree/pages.ts";
+import * as scan from "../../../core/keyspace/tree/scan.ts";
 import * as tree from "../../../core/keyspace/tree/tree.ts";
 import * as sendBuffer from "../../../core/node/redis/send_buffer.ts";
 import * as link from "../../../core/replication/link.ts";
@@ -101,12 +102,12 @@ export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, n
       LOOSE_REPLIES_MAX: output.LOOSE_REPLIES_MAX, // Waiting replies are joined.
       IN_FLIGHT_MAX: inFlight.IN_FLIGHT_MAX, // A pipeline waits for its replies.
       UNITS_MAX: unit.UNITS_MAX, // A pipeline needs a second batch.
-      SKIMMED_LOOKAHEAD_MIN: tree.SKIMMED_LOOKAHEAD_MIN, // A search skims leaves.
+      SKIMMED_LOOKAHEAD_MIN: scan.SKIMMED_LOOKAHEAD_MIN, // A search skims leaves.
       PUSHED_STEP_ELEMENTS: lists.PUSHED_STEP.elements, // A push takes steps.
       SHORT_MULTI_COMMANDS_MAX: pendingUnit.SHORT_MULTI_COMMANDS_MAX, // A MULTI is long from the start.
       TURN_COMMANDS: unit.TURN_COMMANDS, // A MULTI's replies are decoded in steps.
       ORDINARY_WORDS_MAX: unit.ORDINARY_WORDS_MAX, // An upload is decoded by a worker.
-      LOOKAHEAD_MAX: tree.LOOKAHEAD_MAX, // A scan looks no further ahead.
+      LOOKAHEAD_MAX: scan.LOOKAHEAD_MAX, // A scan looks no further ahead.
     },
     keys: {
       UNSORTED_MAX: runDatabases.UNSORTED_MAX, // A listing builds the sorted index.

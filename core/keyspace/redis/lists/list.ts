@@ -2,7 +2,7 @@
 
 import { RowType } from "../../rows.ts";
 import type { Steps } from "../../steps.ts";
-import { expectStrings } from "../../tree/tree.ts";
+import { expectStrings } from "../../tree/scan.ts";
 import { checkElementBytes, openCollection, type StoredCollection } from "../collection.ts";
 import type { Session } from "../command.ts";
 import { syntaxError } from "../../protocol/errors.ts";

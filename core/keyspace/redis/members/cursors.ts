@@ -6,7 +6,7 @@ import { Pace } from "../../pace.ts";
 import type { Steps } from "../../steps.ts";
 import { HASH_BYTES, hashOfBytes } from "../../tree/member_map.ts";
 import { DamagedCollection, EMPTY_PAGE, encodeUint, type Located, readUint32 } from "../../tree/page.ts";
-import type { LeafRange } from "../../tree/tree.ts";
+import type { LeafRange } from "../../tree/scan.ts";
 import { SCORE_BYTES, scoreAt, scoreInIndexAt } from "../../tree/scores.ts";
 import { flipped, type MemberBytes, MemberList } from "../../tree/member_list.ts";
 
