@@ -425,7 +425,7 @@ export class Run implements RunHooks {
       return { isBehindLong: true };
     }
     if (!pins.isEmpty || this.#unit!.isLeftBehind) {
-      this.#undeclared ??= new UndeclaredWrites(this.batch, this.parts.owner.slot);
+      this.#undeclared ??= new UndeclaredWrites(this.batch);
       if (!this.#undeclared.admits(this.#unit!, rows.claims)) {
         this.#rollBack();
         return refused("unavailable", OVERTAKEN);

@@ -12,7 +12,7 @@ export class UndeclaredWrites {
   /** The keys that the admitted units have written. */
   readonly #written = new TextSet();
 
-  constructor(private readonly batch: Pick<Batch, "placeholderOf">, private readonly slot: number) {}
+  constructor(private readonly batch: Pick<Batch, "placeholderOf">) {}
 
   /** Whether a unit that has made these claims may take effect. If not, its connection loses its place. */
   admits(unit: RunnableUnit, claims: readonly Claim[]): boolean {
@@ -22,7 +22,7 @@ export class UndeclaredWrites {
       const declared = new TextSet();
       for (const key of unit.keys) declared.add(key);
       const isSafe = (claim: Claim) =>
-        declared.has(claim.rowName) || this.#isBorrowedEarly(unit, claim) ||
+        declared.has(claim.rowName) ||
         placeholder?.extendTo(claim.rowName, claim.slot, this.#written.has(claim.rowName));
       if (!writes.every(isSafe)) {
         placeholder?.end("lost");
@@ -31,13 +31,5 @@ export class UndeclaredWrites {
     }
     for (const { rowName } of writes) this.#written.add(rowName);
     return true;
-  }
-
-  /**
-   * A unit that was sent before the close asks for its grants with an age that beats later writes, unless they have run
-   * by then. This slot cannot tell, and admits it.
-   */
-  #isBorrowedEarly(unit: RunnableUnit, { slot }: Claim): boolean {
-    return !unit.isLeftBehind && slot !== this.slot;
   }
 }

@@ -258,6 +258,13 @@ export const ABANDONED_MUTANTS: readonly Mutant[] = [
       LANDS,
     ],
     [
+      "placeholder: it vouches for a key of another slot",
+      "txn/placeholder.ts",
+      "return slot === owner.slot && ",
+      "return slot !== owner.slot || ",
+      LANDS,
+    ],
+    [
       "placeholder: it outlasts its front end",
       "txn/placeholder.ts",
       "this.#leaseLeftMs -= RECALL_MS;",

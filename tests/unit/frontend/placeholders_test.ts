@@ -285,6 +285,13 @@ Deno.test("placeholder: a large script learns of the close at the home of its gr
   assertEquals(await afterCloseInFlight({ msn: 13, largeRows: 8 }, holdLargeBack, script, "q"), "new");
 });
 
+Deno.test("placeholder: a script in flight does not overwrite an undeclared key of another slot", async () => {
+  const reads = "for i = 1, 20000 do redis.call('get', KEYS[1]) end";
+  const script = `eval "${reads} redis.call('rpush', 'q', 'old')" 1 declared`;
+  const holdBack = () => intercept(SlicedRun.prototype, "advance", () => undefined);
+  assertEquals(await afterCloseInFlight({ msn: 13 }, holdBack, script, "q"), "new");
+});
+
 Deno.test("wide placeholder: once it is lost, a large script in flight takes no further key", async () => {
   const script = undeclaredPush(40, "0");
   assertEquals(await afterCloseInFlight({ msn: 1, largeRows: 8 }, holdLargeBack, script, "q"), "new");
