@@ -18,9 +18,9 @@ import { slotOfBytes } from "../ring/keys.ts";
  * The most small keys that a load writes in one transaction. With `BUNDLE_BYTES_MAX`, it keeps that transaction well
  * below what counts as a large command.
  */
-const BUNDLE_KEYS_MAX = 512;
-const BUNDLE_BYTES_MAX = 128 << 10;
-const BUNDLED_BYTES_MAX = 8 << 10;
+export const BUNDLE_KEYS_MAX = 512;
+export const BUNDLE_BYTES_MAX = 128 << 10;
+export const BUNDLED_BYTES_MAX = 8 << 10;
 
 /**
  * Divides whole keys into bundles: groups of small keys of one slot and database, each written in one transaction. A

@@ -23,7 +23,7 @@ import { StreamParser } from "../keyspace/json/stream_parser.ts";
 import { JsonError } from "../keyspace/json/text.ts";
 import { DOCUMENT, documentParts, isSlice, SLICE_BYTES, sliceIn } from "../keyspace/transit/slices.ts";
 
-const PIECE_BYTES = 1 << 20;
+export const PIECE_BYTES = 1 << 20;
 /**
  * The most pieces, each on a line of its own, into which a file may cut one long value. Tiny pieces would take far more
  * memory than their bytes.

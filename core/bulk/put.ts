@@ -18,9 +18,9 @@ const BATCH_KEYS_MAX = 128;
  * The most keys in a batch if small keys are written together, in shared transactions. That costs the nodes far less
  * than single puts, so such a batch may have more keys.
  */
-const BUNDLED_BATCH_KEYS_MAX = 1024;
+export const BUNDLED_BATCH_KEYS_MAX = 1024;
 /** The most bytes in a batch. It keeps the bytes in flight far below the limit at which the client refuses calls. */
-const BATCH_BYTES_MAX = 4 * 2 ** 20;
+export const BATCH_BYTES_MAX = 4 * 2 ** 20;
 /**
  * The load in flight, in full batches, above which the next batch waits. So a node works on one batch while another
  * waits for the disks. More would delay other clients.

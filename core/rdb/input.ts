@@ -9,9 +9,9 @@ import { LzfReader } from "./lzf.ts";
 export type ReadAt = (position: number, length: number) => Uint8Array;
 
 const NO_BYTES: Uint8Array = new Uint8Array();
-const WINDOW_BYTES = 1 << 18;
+export const WINDOW_BYTES = 1 << 18;
 /** A string up to this length is read at once even if it is needed only later, which saves a read of the file. */
-const SHORT_STRING_BYTES = 4 << 10;
+export const SHORT_STRING_BYTES = 4 << 10;
 /** The longest string, which is Redis' own limit. */
 const STRING_BYTES_MAX = 512 << 20;
 

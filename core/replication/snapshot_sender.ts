@@ -23,12 +23,12 @@ interface PartLimits {
 }
 
 /** The pace while no client writes, or while clients write so much that the snapshot must hurry. */
-const SWIFT: PartLimits = { partBytes: 256 << 10, partMs: 4, partsMax: 12 };
+export const SWIFT: PartLimits = { partBytes: 256 << 10, partMs: 4, partsMax: 12 };
 /**
  * The limits for sending snapshots while clients write. They are so low that one part of a snapshot delays a client, at
  * the owner or the follower, by no more than a write takes.
  */
-const GENTLE: PartLimits = { partBytes: 64 << 10, partMs: 1, partsMax: 3 };
+export const GENTLE: PartLimits = { partBytes: 64 << 10, partMs: 1, partsMax: 3 };
 /** Clients count as writing for this long after a write, so ten per second are no load yet. */
 const WRITING_MS = 100;
 /**
@@ -96,7 +96,7 @@ interface Suspended {
  * Slots of about this total size are read together, since their records are interleaved on the disk. With more,
  * their recent records would have to be kept for longer.
  */
-const GROUP_BYTES = 16 << 20;
+export const GROUP_BYTES = 16 << 20;
 
 /**
  * Sends a few slots at a time, in small parts, at a limited rate, and slower while clients write. Each part wakes

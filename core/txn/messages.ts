@@ -13,7 +13,7 @@ import { LoggedMessages } from "../../proto/gen/kv/v1/txn.ts";
 export const MESSAGES_KEY = "messages";
 
 /** The most bytes of published messages that the commit record of a large unit holds. */
-const LOGGED_BYTES_MAX = 2 << 20;
+export const LOGGED_BYTES_MAX = 2 << 20;
 /**
  * An LSN that no log reaches. Each record with published messages names the LSN of the previous one; this value there
  * tells readers that messages are missing.

@@ -63,11 +63,16 @@ export class Connection implements Disposable {
   /** Like {@link send}, for replies of many MiB. They are parsed only once, when an `ECHO` behind them has come. */
   async sendForLargeReplies(commands: readonly (readonly string[])[]): Promise<Resp[]> {
     await this.#write([...commands, ["echo", END]]);
-    for (let tail = ""; !tail.endsWith(`${END}\r\n`);) {
-      tail = tail.slice(-END.length - 2) + await this.#read();
+    return await this.allUntil(END);
+  }
+
+  /** Reads up to a reply or message that ends with this text, and returns those before it. Nothing may follow it. */
+  async allUntil(last: string): Promise<Resp[]> {
+    for (let tail = ""; !tail.endsWith(`${last}\r\n`);) {
+      tail = tail.slice(-last.length - 2) + await this.#read();
     }
     const replies: Resp[] = [];
-    while (replies.length <= commands.length) replies.push(await this.next());
+    while (this.#input !== "") replies.push(await this.next());
     return replies.slice(0, -1);
   }
 

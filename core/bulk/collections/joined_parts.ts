@@ -9,7 +9,7 @@ import { ReplyError } from "../../router/calls.ts";
 import { isOutage } from "../../router/replay.ts";
 
 /** The members of a sorted set are collected for one command up to this size in memory: some 170,000 short members. */
-const JOINED_BYTES = 16 << 20;
+export const JOINED_BYTES = 16 << 20;
 /**
  * The smallest memory budget at which a sorted set is loaded by large commands. With less, a node in the same process
  * would have no room for such a command.

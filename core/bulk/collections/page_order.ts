@@ -21,7 +21,7 @@ import { isSlice } from "../../keyspace/transit/slices.ts";
  * The bytes of members that are sorted in memory at once. That takes a few tens of milliseconds, which a node in this
  * process can spare.
  */
-const RUN_BYTES = 2 << 20;
+export const RUN_BYTES = 2 << 20;
 const HASH_BYTES = 4;
 const NUMBER_BYTES = 6;
 const LENGTH_BYTES = 4;

@@ -15,7 +15,7 @@ import { LoggedMessages } from "../../../proto/gen/kv/v1/txn.ts";
  * The memory limit for the kept messages of all slots. A front end asks for about the last second before a failover,
  * and for what has come since.
  */
-const BYTES_MAX = 16 << 20;
+export const BYTES_MAX = 16 << 20;
 /** The value of `MessagePlace.index` that stands for the position after all published messages of a log record. */
 const ALL = 2 ** 30;
 

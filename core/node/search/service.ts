@@ -21,7 +21,7 @@ import { IndexDropped, NodeQuery, type QueryParts } from "./query.ts";
 import type { IndexesReply, SearchReply, SearchRequest } from "../../../proto/gen/kv/v1/databases.ts";
 
 /** The encoded result of a search is sent in parts of this size if it is longer. */
-const PART_BYTES = 2 << 20;
+export const PART_BYTES = 2 << 20;
 /** After each part of a long search result, the node keeps the unsent rest for this long, for the caller to fetch. */
 const KEPT_MS = 5000;
 /** How often a node without a replica of the definitions asks whether an index has been created or dropped. */

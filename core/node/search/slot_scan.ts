@@ -5,9 +5,9 @@ import type { CommittedRows } from "./committed.ts";
 import type { RowType } from "../../keyspace/rows.ts";
 
 /** One step of a scan lists this many rows. */
-const SCANNED_ROWS = 512;
+export const SCANNED_ROWS = 512;
 /** An index that has this many keys to work on takes no more from the steps of others. That bounds their memory. */
-const FOUND_MAX = 1024;
+export const FOUND_MAX = 1024;
 /** One in this many steps serves the index that takes it, so that a stream of new indexes cannot hold it up. */
 const OWN_STEP_PERIOD = 4;
 

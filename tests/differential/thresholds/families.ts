@@ -8,6 +8,8 @@ export interface Trial {
   /** One command, a pipeline, or a MULTI. */
   readonly commands: Commands;
   readonly after?: Commands;
+  /** The channel on which the commands publish. Its subscriber must get the same messages as Redis'. */
+  readonly channel?: string;
   /** Whether Redis leaves the order of the replies' items open. */
   readonly isUnordered?: boolean;
   /** What Redis gets instead, if it may lack the module. It must have the same replies. */
@@ -82,6 +84,37 @@ function document(text: string): Trial {
     inRedis: { commands: [["set", "to", text]], after: lines("get to") },
   };
 }
+
+function onChannel(commands: (elements: readonly string[]) => Commands): TrialOf {
+  return (elements) => ({ commands: commands(elements), channel: "news" });
+}
+
+const publishing = (elements: readonly string[]) => elements.map((element) => ["publish", "news", element]);
+
+const INDEX = lines("ft.create all on hash prefix 1 k schema number numeric sortable kind tag");
+
+/**
+ * Returns a trial of a query on one hash for each element. The reference Redis has no search, so a script builds the
+ * reply: their number, and what `add` appends for the hash `key` with the number `i`.
+ */
+function onIndex(query: string, add: string, isBuiltLater = false): TrialOf {
+  return (elements) => {
+    const hashes = elements.map((
+      element,
+      i,
+    ) => ["hset", `k${i}`, "number", `${i}`, "kind", i % 2 ? "odd" : "even", "text", element]);
+    const count = elements.length;
+    const oracle = `local reply = {${count}} local function add(item) reply[#reply + 1] = item end ` +
+      `for i = 0, ${count - 1} do local key = 'k' .. i ${add} end return reply`;
+    return {
+      before: isBuiltLater ? [...hashes, ...INDEX] : [...INDEX, ...hashes],
+      commands: lines(query.replaceAll("COUNT", `${count}`)),
+      inRedis: { before: hashes, commands: script(oracle) },
+    };
+  };
+}
+
+const WITH_TEXT = "add(key) add({'text', redis.call('hget', key, 'text')})";
 
 export const FAMILIES: Readonly<Record<string, Readonly<Record<string, TrialOf>>>> = {
   lists: {
@@ -188,6 +221,26 @@ export const FAMILIES: Readonly<Record<string, Readonly<Record<string, TrialOf>>
     gets: onKeys((all) => multi(names(all).map((key) => ["get", key]))),
     del: onKeys((all) => multi([["del", ...names(all)], ["set", "k0", "again"]])),
     scratch: onList(() => multi(lines("copy from to", "copy from other", "del to other"))),
+  },
+  messages: {
+    publish: onChannel((all) => publishing([all.join("")])),
+    pipeline: onChannel(publishing),
+    multi: onChannel((all) => multi([["set", "to", "1"], ...publishing(all)])),
+    script: onChannel((
+      all,
+    ) => [["eval", "for _, each in ipairs(ARGV) do redis.call('publish', 'news', each) end", "0", ...all]]),
+  },
+  search: {
+    all: onIndex("ft.search all * sortby number return 1 text limit 0 COUNT", WITH_TEXT),
+    tags: onIndex(
+      "ft.search all @kind:{odd|even} sortby number return 1 text limit 0 COUNT",
+      WITH_TEXT,
+      true,
+    ),
+    groups: onIndex(
+      "ft.aggregate all * groupby 1 @number reduce count 0 as size sortby 2 @number asc max COUNT",
+      "add({'number', tostring(i), 'size', '1'})",
+    ),
   },
   scripts: {
     spread: onList(() =>

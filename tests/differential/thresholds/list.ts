@@ -1,5 +1,10 @@
 /** The constants at which a command, a record, a queue or a transfer takes another path. All come from the source. */
 
+import * as bundles from "../../../core/bulk/bundles.ts";
+import * as joinedParts from "../../../core/bulk/collections/joined_parts.ts";
+import * as pageOrder from "../../../core/bulk/collections/page_order.ts";
+import * as content from "../../../core/bulk/content.ts";
+import * as put from "../../../core/bulk/put.ts";
 import * as bundle from "../../../core/frontend/bundle.ts";
 import * as databases from "../../../core/frontend/commands/databases.ts";
 import * as transactions from "../../../core/frontend/commands/transactions.ts";
@@ -13,16 +18,28 @@ import * as streamParser from "../../../core/keyspace/json/stream_parser.ts";
 import * as pace from "../../../core/keyspace/pace.ts";
 import * as candidates from "../../../core/keyspace/redis/geo/candidates.ts";
 import * as lists from "../../../core/keyspace/redis/lists/list.ts";
+import * as rounds from "../../../core/keyspace/redis/search/rounds.ts";
 import * as strings from "../../../core/keyspace/redis/strings/value.ts";
 import * as unit from "../../../core/keyspace/redis/unit.ts";
+import * as groups from "../../../core/keyspace/search/aggregate/groups.ts";
+import * as pipeline from "../../../core/keyspace/search/aggregate/pipeline.ts";
+import * as numbers from "../../../core/keyspace/search/index/numbers.ts";
+import * as queryScan from "../../../core/keyspace/search/query/scan.ts";
+import * as replyBuilder from "../../../core/keyspace/search/results/reply_builder.ts";
+import * as top from "../../../core/keyspace/search/results/top.ts";
 import * as valueSizes from "../../../core/keyspace/thresholds.ts";
 import * as memberMap from "../../../core/keyspace/tree/member_map.ts";
 import * as page from "../../../core/keyspace/tree/page.ts";
 import * as pages from "../../../core/keyspace/tree/pages.ts";
 import * as scan from "../../../core/keyspace/tree/scan.ts";
 import * as tree from "../../../core/keyspace/tree/tree.ts";
+import * as messageHistory from "../../../core/node/redis/message_history.ts";
 import * as sendBuffer from "../../../core/node/redis/send_buffer.ts";
+import * as searchService from "../../../core/node/search/service.ts";
+import * as slotScan from "../../../core/node/search/slot_scan.ts";
+import * as rdbInput from "../../../core/rdb/input.ts";
 import * as link from "../../../core/replication/link.ts";
+import * as snapshotSender from "../../../core/replication/snapshot_sender.ts";
 import * as batch from "../../../core/router/batch.ts";
 import * as directReads from "../../../core/router/direct_reads.ts";
 import * as pendingUnit from "../../../core/router/pending_unit.ts";
@@ -43,6 +60,7 @@ import * as runMemory from "../../../core/txn/execution/run_memory.ts";
 import * as runMisses from "../../../core/txn/execution/run_misses.ts";
 import * as runSize from "../../../core/txn/execution/run_size.ts";
 import * as largeSizes from "../../../core/txn/execution/thresholds.ts";
+import * as loggedMessages from "../../../core/txn/messages.ts";
 import * as batchPeeker from "../../../core/txn/peeks/batch_peeker.ts";
 import * as preload from "../../../core/txn/peeks/preload.ts";
 import * as slot from "../../../core/txn/slot.ts";
@@ -56,7 +74,7 @@ export const LOWERED = { largeRows: config.largeRows / 2 };
 
 /**
  * What a threshold is compared with: the size of one element, the number of elements, the number of keys that a unit
- * uses, the size of its words or of its reply, the number or the size of the rows that it changes, or its work.
+ * uses, the size of its words or of its reply, the number or the size of the rows that it changes, the size of the messages that it publishes, or its work.
  */
 export type Quantity =
   | "elementBytes"
@@ -66,10 +84,24 @@ export type Quantity =
   | "replyBytes"
   | "changedRows"
   | "changedBytes"
+  | "publishedBytes"
   | "fuel";
 
-/** The clusters in which a threshold has an effect. `lowered` is a single slot with {@link LOWERED}. */
-export type Scope = "anywhere" | "oneSlot" | "manySlots" | "twoNodes" | "twoReplicas" | "lowered";
+/**
+ * The clusters in which a threshold has an effect. `lowered` is a single slot with {@link LOWERED}. In `snapshot` and
+ * `redisSnapshot` the data has come from another replica or from Redis. `search` and `messages` are families.
+ */
+export type Scope =
+  | "anywhere"
+  | "oneSlot"
+  | "manySlots"
+  | "twoNodes"
+  | "twoReplicas"
+  | "snapshot"
+  | "redisSnapshot"
+  | "search"
+  | "messages"
+  | "lowered";
 
 /** The thresholds, by scope and quantity. A comment says what happens beyond one. */
 export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, number>>>> = {
@@ -192,6 +224,58 @@ export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, n
       BACKLOG_BYTES: link.BACKLOG_BYTES, // Heartbeats take the bypass.
       LINK_BATCH_BYTES: link.BATCH_BYTES, // Replication needs a second batch.
       LINK_WINDOW_BYTES: link.WINDOW_BYTES, // Replication waits for acknowledgements.
+    },
+  },
+  snapshot: {
+    elementBytes: {
+      GENTLE_PART_BYTES: snapshotSender.GENTLE.partBytes, // It fills a part while clients write.
+      SWIFT_PART_BYTES: snapshotSender.SWIFT.partBytes, // It fills any part.
+    },
+    changedBytes: {
+      SWIFT_WINDOW_BYTES: snapshotSender.SWIFT.partsMax * snapshotSender.SWIFT.partBytes, // Parts wait for acknowledgements.
+      GROUP_BYTES: snapshotSender.GROUP_BYTES, // Slots are read in several groups.
+    },
+  },
+  redisSnapshot: {
+    elementBytes: {
+      SHORT_STRING_BYTES: rdbInput.SHORT_STRING_BYTES, // It is read only when it is needed.
+      BUNDLED_BYTES_MAX: bundles.BUNDLED_BYTES_MAX, // Its key joins no bundle.
+      RDB_WINDOW_BYTES: rdbInput.WINDOW_BYTES, // It outgrows the window on the file.
+      LOADED_PIECE_BYTES: content.PIECE_BYTES, // It is loaded in pieces.
+    },
+    keys: {
+      BUNDLE_KEYS_MAX: bundles.BUNDLE_KEYS_MAX, // They need a second bundle.
+      BUNDLED_BATCH_KEYS_MAX: put.BUNDLED_BATCH_KEYS_MAX, // They need a second batch.
+    },
+    changedBytes: {
+      BUNDLE_BYTES_MAX: bundles.BUNDLE_BYTES_MAX, // Keys need a second bundle.
+      PAGE_ORDER_RUN_BYTES: pageOrder.RUN_BYTES, // Members are sorted in several runs.
+      LOADED_BATCH_BYTES_MAX: put.BATCH_BYTES_MAX, // A load needs a second batch.
+      JOINED_BYTES: joinedParts.JOINED_BYTES, // A sorted set takes several commands.
+    },
+  },
+  search: {
+    elements: {
+      SCANNED_ROWS: slotScan.SCANNED_ROWS, // A build lists its keys in steps.
+      LEAF_MAX: numbers.LEAF_MAX, // A leaf of numbers is split.
+      PAGE_ROWS: pipeline.PAGE_ROWS, // An aggregation takes a second page.
+      FOUND_MAX: slotScan.FOUND_MAX, // A build takes no keys from the scans of others.
+      NAMED_KEYS_MAX: rounds.NAMED_KEYS_MAX, // Documents are loaded by a second execution.
+      SET_MAX: queryScan.SET_MAX, // Candidates are deduplicated by a bitmap.
+      PARTITION_GROUPS: groups.PARTITION_GROUPS, // Groups are partitioned.
+      RUN_ITEMS: top.RUN_ITEMS, // Results are sorted in several runs.
+    },
+    replyBytes: {
+      REPLY_PART_BYTES: replyBuilder.PART_BYTES, // It is encoded in parts.
+      SEARCH_PART_BYTES: searchService.PART_BYTES, // A node's result is sent in parts.
+    },
+  },
+  messages: {
+    publishedBytes: {
+      PUBLISHED_MESSAGE_BYTES: sendBuffer.MESSAGE_BYTES, // They fill a message to the front end.
+      LOGGED_BYTES_MAX: loggedMessages.LOGGED_BYTES_MAX, // A large unit's commit record leaves some out.
+      PUBLISHED_RECORD_BYTES_MAX: runSize.RECORD_BYTES_MAX, // The unit goes to a worker.
+      HISTORY_BYTES_MAX: messageHistory.BYTES_MAX, // The first are forgotten.
     },
   },
   lowered: {

@@ -99,7 +99,7 @@ export class Sizes {
     using _runs = observe(Run.prototype, "execute", (run) => last = { ...last, run });
     using _fuel = observe(RunFuel.prototype, "beginUnit", (fuel) => last = { ...last, fuel });
     await this.#send(commands.filter(([name]) => name !== "multi" && name !== "exec"));
-    const { rows, results: [{ result } = {}] } = last.run!;
+    const { rows, messages, results: [{ result } = {}] } = last.run!;
     if (result?.$case !== "done") {
       if (count === 1) throw new Error(`no sample of ${commands[0]![0]} is an ordinary run`);
       return await this.#measure(trialOf, { count: count >> 1, elementBytes });
@@ -111,6 +111,7 @@ export class Sizes {
       replyBytes: result.done.length,
       changedRows: rows.overlay.size,
       changedBytes: rows.overlay.bytes,
+      publishedBytes: messages.publishedBytes,
       fuel: last.fuel!.ofUnit,
     };
   }

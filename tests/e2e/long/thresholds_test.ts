@@ -33,7 +33,17 @@ const CLUSTERS: Record<Scope, readonly ClusterKind[]> = {
   manySlots: ["13 slots"],
   twoNodes: ["two nodes"],
   twoReplicas: ["two replicas"],
+  snapshot: ["replicas that have got snapshots"],
+  redisSnapshot: ["a follower that takes Redis' snapshot"],
+  search: ["a single slot", "13 slots", "two nodes"],
+  messages: ["a single slot", "13 slots", "two nodes"],
   lowered: ["a single slot with lower thresholds"],
+};
+/** The scopes that concern only some families. All others concern those that store data. A snapshot knows only rows. */
+const ONLY_FAMILIES: Partial<Record<Scope, readonly string[]>> = {
+  snapshot: ["keys", "lists"],
+  search: ["search"],
+  messages: ["messages"],
 };
 
 /** One value of a quantity, with the names of the constants that have it. */
@@ -64,6 +74,12 @@ function chosenThresholds(): Threshold[] {
   const wordsOf = ({ quantity, names }: Threshold) => [quantity, ...names];
   const words = chosen("KV_THRESHOLDS", [...new Set(all.flatMap(wordsOf))]);
   return all.filter((threshold) => wordsOf(threshold).some((word) => words.includes(word)));
+}
+
+/** Whether the threshold is tried with this family. */
+function concerns({ scope }: Threshold, family: string): boolean {
+  const only = ONLY_FAMILIES[scope];
+  return only === undefined ? family !== "search" && family !== "messages" : only.includes(family);
 }
 
 /** Draws a command of the family that can reach the threshold, and its inputs. Returns undefined if none can. */
@@ -108,7 +124,7 @@ Deno.test(
     const comparisons = new Map<ClusterKind, Comparison>();
     for (const name of families) {
       const family = FAMILIES[name]!;
-      for (const threshold of chosenThresholds()) {
+      for (const threshold of chosenThresholds().filter((each) => concerns(each, name))) {
         for (const scale of ["small", "large"] as const) {
           const title = threshold.names.join(", ");
           const random = new SeededRandom(`${SEED} ${name} ${title} ${scale}`);

@@ -22,7 +22,7 @@ import { isSteps, type Steps } from "../../steps.ts";
 import type { Aggregated, Hits, Loading, Query, QueryTask, Results, Row, Tags, Terms } from "./messages.ts";
 
 /** The most keys that a question names, and their most bytes. A longer page is loaded by executing the query again. */
-const NAMED_KEYS_MAX = 1024;
+export const NAMED_KEYS_MAX = 1024;
 const NAMED_BYTES_MAX = 128 << 10;
 /**
  * A query that is executed again also loads this many hits on either side of its page, which writes may have shifted.

@@ -12,7 +12,7 @@ import type { Reducer } from "./reducer.ts";
 /** As in Redis, SORTBY keeps this many rows unless MAX or LIMIT says otherwise. */
 const SORTED_ROWS = 10;
 /** The rows on a page of a cursor, unless COUNT says otherwise. */
-const PAGE_ROWS = 1000;
+export const PAGE_ROWS = 1000;
 /** The name under which ADDSCORES adds the score. */
 export const SCORE = "__score";
 

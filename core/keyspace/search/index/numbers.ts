@@ -5,7 +5,7 @@ import type { Steps } from "../../steps.ts";
 import { type Arena, ARRAY_BYTES, Lists } from "./arena.ts";
 
 /** The most values in a leaf. A full leaf of this size is split. */
-const LEAF_MAX = 512;
+export const LEAF_MAX = 512;
 /** Two neighboring leaves are merged when they have no more values than this. The margin keeps a split from following. */
 const MERGED_MAX = 384;
 const FIRST_LEAF = 8;

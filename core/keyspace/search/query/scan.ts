@@ -17,7 +17,7 @@ const BATCH = MEASURED_MAX;
  * The most candidate documents of a query that are deduplicated with a `Set`. For more, a bitmap of all documents is
  * cheaper.
  */
-const SET_MAX = 2048;
+export const SET_MAX = 2048;
 /** If a filter has fewer candidates than this share of the vectors, comparing them all is faster than a scan of the codes. */
 const SHORTLIST_SHARE_MIN = 1 / 16;
 /** It is faster too if KNN asks for more than this share of the vectors. */

@@ -7,7 +7,7 @@ import { status } from "../info.ts";
 import type { Fuel } from "../words.ts";
 
 /** The size of the parts of an encoded reply, unless one value is longer. Each takes a write to the socket. */
-const PART_BYTES = 128 << 10;
+export const PART_BYTES = 128 << 10;
 
 /** Takes the results of a query in their order, and makes a reply of type `R`. */
 export interface ReplyBuilder<R> {
