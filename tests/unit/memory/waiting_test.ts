@@ -119,7 +119,12 @@ Deno.test("no room: a very long reply that cannot be copied goes to a worker wit
   const count = 1 + Math.ceil(REPLY_BYTES_MAX / VALUE.length);
   let workers = 0;
   using _workers = observe(WorkerPool.prototype, "take", () => workers++);
-  using _room = intercept(RunMemory.prototype, "admitsReply", () => false);
+  let checks = 0;
+  using _room = intercept(
+    RunMemory.prototype,
+    "admitsReply",
+    (_, __, [bytes]) => bytes < REPLY_BYTES_MAX || checks++ > 0,
+  );
   const reply = await call(`mget${" big".repeat(count)}`);
   assertEquals([reply.length, workers], [count * (VALUE.length + 1) - 1, 1]);
 });

@@ -108,7 +108,7 @@ Deno.test("going on: a reply that is too long for a batch needs no worker", asyn
   await w.call(`set part ${elements[0]}`);
   const replies = {
     "lrange list 0 -1": elements.join(" "),
-    "get string": elements.join(""),
+    "exists part; get string": `1; ${elements.join("")}`,
     [`mget${" part".repeat(count)}`]: Array(count).fill(elements[0]).join(" "),
     "getrange string 0 19999999; getrange string 20000000 -1": elements.toSpliced(40, 0, "; ").join(""),
     [`lpop list ${count}`]: elements.join(" "),
