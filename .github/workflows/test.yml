@@ -37,7 +37,7 @@ jobs:
     timeout-minutes: ${{ inputs.minutes || 90 }}
     container:
       # Debian 12 packages every tool of the tests but Redis 8, which comes from conda-forge.
-      image: node:20-bookworm
+      image: node:26-bookworm
       # The tests make network namespaces, mount small disks, listen on ::1, and leave orphans to reap.
       options: --privileged --init --sysctl net.ipv6.conf.lo.disable_ipv6=0
     steps:

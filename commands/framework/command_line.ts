@@ -1,6 +1,6 @@
 /** Parses the words of a command line into arguments and checked flags. */
 
-import { parseArgs } from "@std/cli";
+import { type Args, parseArgs } from "@std/cli";
 import { type Command, type Context, type Flag, flag, FlagValues, UsageError } from "./command.ts";
 import { directiveLength } from "./directives.ts";
 import { flagForCommand } from "./names.ts";
@@ -78,11 +78,11 @@ export function splitCommandLine(
   const { spelledOut, args } = normalized(words, all, takesDirectives);
   // Only the switches that were typed are declared, because `parseArgs` reports the others as false.
   const given = all.filter(({ name }) => spelledOut.has(name));
-  const { _, ...typed } = parseArgs([...spelledOut.values(), "--", ...args], {
+  const { _, ...typed }: Args = parseArgs([...spelledOut.values(), "--", ...args], {
     boolean: given.filter(({ value }) => value === undefined).map(({ name }) => name),
     string: given.filter(({ value }) => value !== undefined).map(({ name }) => name),
   });
-  return { args: _.map(String), typed: typed as Record<string, string | boolean> };
+  return { args: _.map(String), typed };
 }
 
 /**

@@ -75,10 +75,3 @@ export class Scope {
     for (const cancel of this.#links) cancel();
   }
 }
-
-/** `Promise.withResolvers`, which Node 20 lacks. */
-export function deferred<T = void>(): PromiseWithResolvers<T> {
-  let settlers: Omit<PromiseWithResolvers<T>, "promise">;
-  const promise = new Promise<T>((resolve, reject) => settlers = { resolve, reject });
-  return { promise, ...settlers! };
-}

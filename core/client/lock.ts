@@ -7,7 +7,7 @@
  * lock's key: a release wakes one waiter. An uncontended lock writes no ticket.
  */
 
-import { abortable, deferred, Scope } from "./abort.ts";
+import { abortable, Scope } from "./abort.ts";
 import type { Key, Lock, LockOptions } from "./api.ts";
 import { checkLevel } from "./level.ts";
 import { pause } from "./owners.ts";
@@ -71,8 +71,8 @@ class Waiter {
   /**
    * Resolves when this client's later calls for the same lock may join the lock's queue without overtaking this one.
    */
-  readonly #placed = deferred();
-  readonly #finished = deferred();
+  readonly #placed = Promise.withResolvers<void>();
+  readonly #finished = Promise.withResolvers<void>();
   /**
    * Resolves when the waiter has removed its ticket from the lock's queue, and has released the lock if it got it only
    * after giving up.

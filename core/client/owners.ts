@@ -1,6 +1,6 @@
 /** Asks the owners of slots, and follows the ring while they change. */
 
-import { abortable, abortedError, deferred, onAbort } from "./abort.ts";
+import { abortable, abortedError, onAbort } from "./abort.ts";
 import { databaseObstacle } from "./level.ts";
 import { isPermanent } from "./operation.ts";
 import type { RingSource } from "./ring_source.ts";
@@ -170,7 +170,7 @@ async function callOwner<Q, R>(
   timeoutMs: number,
 ): Promise<R> {
   const { clock, signal, source, transport } = context;
-  const abandoned = deferred<never>();
+  const abandoned = Promise.withResolvers<never>();
   const abandon = () => abandoned.reject(new UnreachableError(`${address} does not answer`));
   const check = () => {
     const owned = byOwner(ringOf(context), slots).get(address) ?? [];
@@ -212,7 +212,7 @@ export async function pause(
   { clock, signal }: Pick<CallContext, "clock" | "signal">,
   delayMs: number,
 ): Promise<void> {
-  const { promise, resolve } = deferred();
+  const { promise, resolve } = Promise.withResolvers<void>();
   const cancels = [clock.after(delayMs, resolve), onAbort(signal, resolve)];
   await promise;
   for (const cancel of cancels) cancel();

@@ -12,7 +12,7 @@ import { byTier } from "../unit/fuzz.ts";
 import { needs } from "../runner/tools.ts";
 
 const BUN = `@oven/bun-linux-${Deno.build.arch === "x86_64" ? "x64" : "aarch64"}`;
-const TOOLS = [`${BUN}@1.5.0`, "typescript@7.1.2", "esbuild@0.25.5"];
+const TOOLS = [`${BUN}@1.5.0`, "typescript@7.1.2", "esbuild@0.28.2"];
 /** The default tier tries only the first way, which is that of the README. */
 const TRIES_ALL_WAYS = byTier({ default: false, long: true });
 const NOBODY = 65534;
@@ -119,8 +119,7 @@ async function checkClient(source: string, app: string, tools: string, address: 
   }
   await output([...NPM_INSTALL, source], app);
   const runtimes = [
-    // As on the versions of Node that cannot require an ES module.
-    ["node", "--no-experimental-require-module"],
+    ["node"],
     [Deno.execPath(), "run", "--quiet", "--allow-net", "--allow-env"],
     [`${tools}/${BUN}/bin/bun`],
   ];
@@ -134,7 +133,7 @@ async function checkClient(source: string, app: string, tools: string, address: 
     await output([`${tools}/.bin/esbuild`, "app.mjs", ...flags], app);
     assertEquals(await output(["node", bundle], app, { KV_ADDR: address, NO_COLOR: "1" }), PRINTED);
   }
-  for (const flags of [[], ["--module", "node16"], ["--module", "preserve"]]) {
+  for (const flags of [[], ["--module", "nodenext"], ["--module", "preserve"]]) {
     await output([`${tools}/.bin/tsc`, "--strict", "--noEmit", ...flags, "esm.mts", "cjs.cts"], app);
   }
 }

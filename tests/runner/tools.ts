@@ -144,8 +144,8 @@ const TABLE = {
   },
   node: {
     title: "Node.js and npm",
-    probe: "command -v npm && node --no-experimental-require-module --eval ''",
-    advice: "install Node.js 20.17 or later, with npm",
+    probe: "command -v npm && node --eval 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)'",
+    advice: "install Node.js 26 or later, with npm",
     use: /\bNPM_INSTALL\b/,
   },
   git: { title: "git", probe: "command -v git", packages: ["git"] },

@@ -550,17 +550,6 @@ var Scope = class {
     for (const cancel of this.#links) cancel();
   }
 };
-function deferred() {
-  let settlers;
-  const promise = new Promise((resolve, reject) => settlers = {
-    resolve,
-    reject
-  });
-  return {
-    promise,
-    ...settlers
-  };
-}
 
 // core/platform/limits.ts
 var SINGLE_SLOT = 1;
@@ -14822,7 +14811,7 @@ function timeoutError(missing, reasons) {
 }
 async function callOwner(context, address, slots, method, request, timeoutMs) {
   const { clock, signal, source, transport } = context;
-  const abandoned = deferred();
+  const abandoned = Promise.withResolvers();
   const abandon = () => abandoned.reject(new UnreachableError(`${address} does not answer`));
   const check = () => {
     const owned = byOwner(ringOf(context), slots).get(address) ?? [];
@@ -14856,7 +14845,7 @@ function byOwner(ring, slots) {
   return found;
 }
 async function pause({ clock, signal }, delayMs) {
-  const { promise, resolve } = deferred();
+  const { promise, resolve } = Promise.withResolvers();
   const cancels = [
     clock.after(delayMs, resolve),
     onAbort(signal, resolve)
@@ -16209,8 +16198,8 @@ var Waiter = class {
     this.context = context;
     this.claim = claim;
     this.waitMs = waitMs;
-    this.#placed = deferred();
-    this.#finished = deferred();
+    this.#placed = Promise.withResolvers();
+    this.#finished = Promise.withResolvers();
     this.finished = this.#finished.promise;
     this.hasWaited = false;
     this.#mayHold = false;
@@ -23169,7 +23158,7 @@ var ConnectedKv = class {
   async #close() {
     this.#closing.abort(closedError());
     if (this.#cleanups.size > 0) {
-      const grace = deferred();
+      const grace = Promise.withResolvers();
       const cancel = this.#ports.clock.after(CLOSE_GRACE_MS, grace.resolve);
       await Promise.race([
         Promise.all(this.#cleanups),

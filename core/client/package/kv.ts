@@ -1,6 +1,6 @@
 /** The package's `Kv`: checks the arguments, calls the internal client, and keeps it open only while it is in use. */
 
-import { abortedError, closedError, deferred, onAbort, Scope } from "../abort.ts";
+import { abortedError, closedError, onAbort, Scope } from "../abort.ts";
 import type { Client, LockOptions, Session, WatchMark, WriteResult } from "../api.ts";
 import { bytesOf } from "../arguments.ts";
 import { leaderOf, leadersOf } from "../election.ts";
@@ -336,7 +336,7 @@ export class ConnectedKv implements Kv {
   async #close(): Promise<void> {
     this.#closing.abort(closedError());
     if (this.#cleanups.size > 0) {
-      const grace = deferred();
+      const grace = Promise.withResolvers<void>();
       const cancel = this.#ports.clock.after(CLOSE_GRACE_MS, grace.resolve);
       await Promise.race([Promise.all(this.#cleanups), grace.promise]);
       cancel();

@@ -37,4 +37,4 @@ export function startLibraries(file: string, ...ports: string[]): KvProcess {
 }
 
 /** The package of Valkey GLIDE. It has native code, so tests install it with npm and run it in Node. */
-export const GLIDE = "@valkey/valkey-glide@2.5.3";
+export const GLIDE = "@valkey/valkey-glide@2.6.2";
