@@ -53,10 +53,14 @@ function closes(tcp: RawConnection): Promise<boolean> {
   return eventually("the connection is closed", () => tcp.isClosed, 5, WAIT_MS);
 }
 
-Deno.test("HTTP/2 input: a TLS client is served whatever server name it asks for", async () => {
+Deno.test("HTTP/2 input: an odd TLS server name is served, and a malformed one fails only its handshake", async () => {
   await using stack = new AsyncDisposableStack();
   const { logged, open } = await listen(stack, true);
-  for (const serverName of ["xn--a", "a.0x1"]) {
+  assertEquals(
+    await TlsConnection.start(await open(), { serverName: "a.0x1", protocols: ["h2"] }),
+    undefined,
+  );
+  for (const serverName of ["xn--a", "127.0.0.1"]) {
     const tls = (await TlsConnection.start(await open(), { serverName, protocols: ["h2"] }))!;
     await tls.send(GREETINGS.gRPC);
     let input = bytesOf();
@@ -68,7 +72,7 @@ Deno.test("HTTP/2 input: a TLS client is served whatever server name it asks for
     clearTimeout(timer);
     assert(hasReply());
   }
-  assertEquals(logged, []);
+  assertEquals(logged, ["TLS handshake failed; suppressing this message for 60 s"]);
 });
 
 Deno.test("HTTP/2 input: a TLS client that asks for no protocol is told so, also as the first one", async () => {
