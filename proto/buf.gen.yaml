@@ -17,3 +17,4 @@ plugins:
       - oneof=unions
       - stringEnums=false
       - unrecognizedEnum=false
+      - protoJsonFormat=false

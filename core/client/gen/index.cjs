@@ -1059,7 +1059,7 @@ function createBaseNodeRef() {
   };
 }
 var NodeRef = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.id !== "") {
       writer.uint32(10).string(message.id);
     }
@@ -1069,24 +1069,26 @@ var NodeRef = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseNodeRef();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.id = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.incarnation = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -1123,7 +1125,7 @@ function createBaseRingNode() {
   };
 }
 var RingNode = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.ref !== void 0) {
       NodeRef.encode(message.ref, writer.uint32(10).fork()).ldelim();
     }
@@ -1151,60 +1153,68 @@ var RingNode = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseRingNode();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.ref = NodeRef.decode(reader, reader.uint32(), message.ref);
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.address = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.label = reader.uint32();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.leaving = reader.bool();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.standIn = reader.bool();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 50) {
             break;
           }
           message.zone = reader.string();
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 58) {
             break;
           }
           message.unfit = reader.string();
           continue;
-        case 12:
+        }
+        case 12: {
           if (tag !== 98) {
             break;
           }
           message.standsInFor = reader.string();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -1262,7 +1272,7 @@ function createBaseRingStandby() {
   };
 }
 var RingStandby = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.ref !== void 0) {
       NodeRef.encode(message.ref, writer.uint32(10).fork()).ldelim();
     }
@@ -1281,42 +1291,47 @@ var RingStandby = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseRingStandby();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.ref = NodeRef.decode(reader, reader.uint32(), message.ref);
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.address = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.leaving = reader.bool();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
           message.zone = reader.string();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 42) {
             break;
           }
           message.unfit = reader.string();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -1365,7 +1380,7 @@ function createBaseSlotRun() {
   };
 }
 var SlotRun = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.first !== 0) {
       writer.uint32(8).uint32(message.first);
     }
@@ -1393,62 +1408,70 @@ var SlotRun = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseSlotRun();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.first = reader.uint32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.last = reader.uint32();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.owner = NodeRef.decode(reader, reader.uint32(), message.owner);
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.epoch = reader.uint64();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 42) {
             break;
           }
           reader.countElement();
           message.isr.push(NodeRef.decode(reader, reader.uint32()));
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 48) {
             break;
           }
           message.isrSeq = reader.uint64();
           continue;
-        case 10:
+        }
+        case 10: {
           if (tag !== 80) {
             break;
           }
           message.lineage = reader.uint64();
           continue;
-        case 11:
+        }
+        case 11: {
           if (tag !== 90) {
             break;
           }
           reader.countElement();
           message.alone.push(LoneStart.decode(reader, reader.uint32()));
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -1504,7 +1527,7 @@ function createBaseLoneStart() {
   };
 }
 var LoneStart = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.epoch !== 0) {
       writer.uint32(8).uint64(message.epoch);
     }
@@ -1517,30 +1540,33 @@ var LoneStart = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseLoneStart();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.epoch = reader.uint64();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.lastEpoch = reader.uint64();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.lastLsn = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -1579,12 +1605,14 @@ function createBaseForcedOwner() {
   };
 }
 var ForcedOwner = {
-  encode(message, writer = Writer.create()) {
-    writer.uint32(10).fork();
-    for (const v of message.slots) {
-      writer.uint32(v);
+  encode(message, writer = new Writer()) {
+    if (message.slots.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.slots) {
+        writer.uint32(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
     if (message.from !== void 0) {
       NodeRef.encode(message.from, writer.uint32(18).fork()).ldelim();
     }
@@ -1603,13 +1631,13 @@ var ForcedOwner = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseForcedOwner();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag === 8) {
             reader.countElement();
             message.slots.push(reader.uint32());
@@ -1625,36 +1653,42 @@ var ForcedOwner = {
             continue;
           }
           break;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.from = NodeRef.decode(reader, reader.uint32(), message.from);
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.to = NodeRef.decode(reader, reader.uint32(), message.to);
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
           message.by = reader.string();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.atMs = reader.uint64();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 48) {
             break;
           }
           message.ringVersion = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -1702,7 +1736,7 @@ function createBaseDeparture() {
   };
 }
 var Departure = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.id !== "") {
       writer.uint32(10).string(message.id);
     }
@@ -1715,30 +1749,33 @@ var Departure = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseDeparture();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.id = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.address = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.isDrained = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -1774,7 +1811,7 @@ function createBaseAssignedRun() {
   };
 }
 var AssignedRun = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.first !== 0) {
       writer.uint32(8).uint32(message.first);
     }
@@ -1787,30 +1824,33 @@ var AssignedRun = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseAssignedRun();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.first = reader.uint32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.last = reader.uint32();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.label = reader.uint32();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -1846,7 +1886,7 @@ function createBaseClusterSettings() {
   };
 }
 var ClusterSettings = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.msn !== 0) {
       writer.uint32(8).uint32(message.msn);
     }
@@ -1859,30 +1899,33 @@ var ClusterSettings = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseClusterSettings();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.msn = reader.uint32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.hash = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.levels = reader.uint32();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -1917,7 +1960,7 @@ function createBaseRule() {
   };
 }
 var Rule = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.prefix.length !== 0) {
       writer.uint32(10).bytes(message.prefix);
     }
@@ -1927,24 +1970,26 @@ var Rule = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseRule();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.prefix = reader.bytes();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.access = reader.int32();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -1979,7 +2024,7 @@ function createBaseUser() {
   };
 }
 var User = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.name !== "") {
       writer.uint32(10).string(message.name);
     }
@@ -2001,49 +2046,55 @@ var User = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseUser();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.name = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.tokenHash = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.admin = reader.bool();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
           reader.countElement();
           message.rules.push(Rule.decode(reader, reader.uint32()));
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 42) {
             break;
           }
           message.acl = Acl.decode(reader, reader.uint32(), message.acl);
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 50) {
             break;
           }
           message.serverWide = reader.string();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -2091,7 +2142,7 @@ function createBasePassword() {
   };
 }
 var Password = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.hash !== "") {
       writer.uint32(10).string(message.hash);
     }
@@ -2104,31 +2155,34 @@ var Password = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBasePassword();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.hash = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.tokenHash = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           reader.countElement();
           message.machines.push(reader.string());
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -2163,7 +2217,7 @@ function createBasePasswords() {
   };
 }
 var Passwords = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.isRequired !== false) {
       writer.uint32(8).bool(message.isRequired);
     }
@@ -2173,25 +2227,27 @@ var Passwords = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBasePasswords();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.isRequired = reader.bool();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           reader.countElement();
           message.known.push(Password.decode(reader, reader.uint32()));
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -2226,7 +2282,7 @@ function createBaseLoginHistory() {
   };
 }
 var LoginHistory = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.users) {
       PastUser.encode(v, writer.uint32(10).fork()).ldelim();
     }
@@ -2248,50 +2304,56 @@ var LoginHistory = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseLoginHistory();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.users.push(PastUser.decode(reader, reader.uint32()));
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           reader.countElement();
           message.revoked.push(RevokedPassword.decode(reader, reader.uint32()));
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.isPartial = reader.bool();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.isRestored = reader.bool();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.version = reader.uint64();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 50) {
             break;
           }
           message.superseded = reader.string();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -2339,7 +2401,7 @@ function createBasePastUser() {
   };
 }
 var PastUser = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.name !== "") {
       writer.uint32(10).string(message.name);
     }
@@ -2352,30 +2414,33 @@ var PastUser = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBasePastUser();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.name = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.line = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.changedAtMs = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -2411,7 +2476,7 @@ function createBaseRevokedPassword() {
   };
 }
 var RevokedPassword = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.hash !== "") {
       writer.uint32(10).string(message.hash);
     }
@@ -2424,30 +2489,33 @@ var RevokedPassword = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseRevokedPassword();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.hash = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.isByCommand = reader.bool();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.atMs = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -2482,7 +2550,7 @@ function createBaseSavedLogins() {
   };
 }
 var SavedLogins = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.history !== void 0) {
       LoginHistory.encode(message.history, writer.uint32(10).fork()).ldelim();
     }
@@ -2492,24 +2560,26 @@ var SavedLogins = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseSavedLogins();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.history = LoginHistory.decode(reader, reader.uint32(), message.history);
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.passwords = Passwords.decode(reader, reader.uint32(), message.passwords);
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -2539,26 +2609,27 @@ function createBaseAcl() {
   };
 }
 var Acl = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.rules) {
       writer.uint32(10).string(v);
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseAcl();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.rules.push(reader.string());
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -2616,7 +2687,7 @@ function createBaseRing() {
   };
 }
 var Ring = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.version !== 0) {
       writer.uint32(8).uint64(message.version);
     }
@@ -2719,217 +2790,250 @@ var Ring = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseRing();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.version = reader.uint64();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.clusterId = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.settings = ClusterSettings.decode(reader, reader.uint32(), message.settings);
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
           reader.countElement();
           message.nodes.push(RingNode.decode(reader, reader.uint32()));
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 42) {
             break;
           }
           reader.countElement();
           message.slots.push(SlotRun.decode(reader, reader.uint32()));
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 50) {
             break;
           }
           message.writer = reader.string();
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 58) {
             break;
           }
           message.nonce = reader.string();
           continue;
-        case 8:
+        }
+        case 8: {
           if (tag !== 66) {
             break;
           }
           message.previousNonce = reader.string();
           continue;
-        case 9:
+        }
+        case 9: {
           if (tag !== 74) {
             break;
           }
           reader.countElement();
           message.standbys.push(RingStandby.decode(reader, reader.uint32()));
           continue;
-        case 16:
+        }
+        case 16: {
           if (tag !== 128) {
             break;
           }
           message.copies = reader.uint32();
           continue;
-        case 10:
+        }
+        case 10: {
           if (tag !== 80) {
             break;
           }
           message.replicas = reader.uint32();
           continue;
-        case 11:
+        }
+        case 11: {
           if (tag !== 88) {
             break;
           }
           message.promiseMs = reader.uint32();
           continue;
-        case 14:
+        }
+        case 14: {
           if (tag !== 114) {
             break;
           }
           reader.countElement();
           message.assigned.push(AssignedRun.decode(reader, reader.uint32()));
           continue;
-        case 15:
+        }
+        case 15: {
           if (tag !== 122) {
             break;
           }
           reader.countElement();
           message.forced.push(ForcedOwner.decode(reader, reader.uint32()));
           continue;
-        case 17:
+        }
+        case 17: {
           if (tag !== 138) {
             break;
           }
           reader.countElement();
           message.users.push(USERS.read(reader, message.users.length));
           continue;
-        case 18:
+        }
+        case 18: {
           if (tag !== 144) {
             break;
           }
           message.level = reader.uint32();
           continue;
-        case 19:
+        }
+        case 19: {
           if (tag !== 152) {
             break;
           }
           message.versionsAbove = reader.uint64();
           continue;
-        case 24:
+        }
+        case 24: {
           if (tag !== 194) {
             break;
           }
           message.maxmemory = Maxmemory.decode(reader, reader.uint32(), message.maxmemory);
           continue;
-        case 25:
+        }
+        case 25: {
           if (tag !== 202) {
             break;
           }
           message.following = Following.decode(reader, reader.uint32(), message.following);
           continue;
-        case 131:
+        }
+        case 131: {
           if (tag !== 1050) {
             break;
           }
           message.followed = reader.string();
           continue;
-        case 26:
+        }
+        case 26: {
           if (tag !== 210) {
             break;
           }
           message.keyspaceEvents = reader.string();
           continue;
-        case 30:
+        }
+        case 30: {
           if (tag !== 242) {
             break;
           }
           message.passwords = Passwords.decode(reader, reader.uint32(), message.passwords);
           continue;
-        case 31:
+        }
+        case 31: {
           if (tag !== 250) {
             break;
           }
           message.loginHistory = LoginHistory.decode(reader, reader.uint32(), message.loginHistory);
           continue;
-        case 40:
+        }
+        case 40: {
           if (tag !== 322) {
             break;
           }
           reader.countElement();
           message.departed.push(Departure.decode(reader, reader.uint32()));
           continue;
-        case 41:
+        }
+        case 41: {
           if (tag !== 330) {
             break;
           }
           message.lastMember = reader.string();
           continue;
-        case 42:
+        }
+        case 42: {
           if (tag !== 338) {
             break;
           }
           message.formerPrimary = reader.string();
           continue;
-        case 43:
+        }
+        case 43: {
           if (tag !== 344) {
             break;
           }
           message.peakNodes = reader.uint32();
           continue;
-        case 60:
+        }
+        case 60: {
           if (tag !== 482) {
             break;
           }
           message.archiving = Archiving.decode(reader, reader.uint32(), message.archiving);
           continue;
-        case 70:
+        }
+        case 70: {
           if (tag !== 562) {
             break;
           }
           message.loading = Loading.decode(reader, reader.uint32(), message.loading);
           continue;
-        case 71:
+        }
+        case 71: {
           if (tag !== 570) {
             break;
           }
           message.finalExport = FinalExport.decode(reader, reader.uint32(), message.finalExport);
           continue;
-        case 72:
+        }
+        case 72: {
           if (tag !== 576) {
             break;
           }
           message.maxmemorySuspendedAtMs = reader.uint64();
           continue;
-        case 90:
+        }
+        case 90: {
           if (tag !== 720) {
             break;
           }
           message.databases = reader.uint32();
           continue;
-        case 122:
+        }
+        case 122: {
           if (tag !== 978) {
             break;
           }
           message.tls = TlsState.decode(reader, reader.uint32(), message.tls);
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -3084,7 +3188,7 @@ function createBaseTlsState() {
   };
 }
 var TlsState = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.stage !== "") {
       writer.uint32(10).string(message.stage);
     }
@@ -3094,24 +3198,26 @@ var TlsState = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseTlsState();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.stage = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.endId = reader.string();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -3146,7 +3252,7 @@ function createBaseMaxmemory() {
   };
 }
 var Maxmemory = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.bytes !== 0) {
       writer.uint32(8).uint64(message.bytes);
     }
@@ -3168,48 +3274,54 @@ var Maxmemory = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseMaxmemory();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.bytes = reader.uint64();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.policy = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.isConfigured = reader.bool();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.raisedFrom = reader.uint64();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 42) {
             break;
           }
           message.directives = reader.string();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 48) {
             break;
           }
           message.setAtMs = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -3258,7 +3370,7 @@ function createBaseFollowing() {
   };
 }
 var Following = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.source !== "") {
       writer.uint32(10).string(message.source);
     }
@@ -3274,36 +3386,40 @@ var Following = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseFollowing();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.source = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.writer = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.runner = reader.string();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.isPartial = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -3344,7 +3460,7 @@ function createBaseLoading() {
   };
 }
 var Loading = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.source !== "") {
       writer.uint32(10).string(message.source);
     }
@@ -3360,36 +3476,40 @@ var Loading = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseLoading();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.source = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.cut = reader.uint64();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.cutHash = reader.string();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
           message.loader = reader.string();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -3430,7 +3550,7 @@ function createBaseFinalExport() {
   };
 }
 var FinalExport = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.exporter !== "") {
       writer.uint32(10).string(message.exporter);
     }
@@ -3446,36 +3566,40 @@ var FinalExport = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseFinalExport();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.exporter = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.target = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.seal = reader.uint64();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.isUnfinished = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -3513,25 +3637,26 @@ function createBaseArchiving() {
   };
 }
 var Archiving = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.seal !== void 0) {
       writer.uint32(8).uint64(message.seal);
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseArchiving();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.seal = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -3637,7 +3762,7 @@ function createBaseErrorDetail() {
   };
 }
 var ErrorDetail = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.code !== 0) {
       writer.uint32(8).int32(message.code);
     }
@@ -3662,54 +3787,61 @@ var ErrorDetail = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseErrorDetail();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.code = reader.int32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.message = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.slot = reader.uint32();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.ringVersion = reader.uint64();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.clientIdAboveMs = reader.uint64();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 48) {
             break;
           }
           message.isNotActiveMaster = reader.bool();
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 58) {
             break;
           }
           message.reason = reader.string();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -3723,7 +3855,7 @@ function createBaseCondition() {
   };
 }
 var Condition = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     switch (message.kind?.$case) {
       case "absent":
         writer.uint32(8).bool(message.kind.absent);
@@ -3735,13 +3867,13 @@ var Condition = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseCondition();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
@@ -3750,7 +3882,8 @@ var Condition = {
             absent: reader.bool()
           };
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
@@ -3759,6 +3892,7 @@ var Condition = {
             version: reader.uint64()
           };
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -3775,7 +3909,7 @@ function createBaseWriteId() {
   };
 }
 var WriteId = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.clientId.length !== 0) {
       writer.uint32(10).bytes(message.clientId);
     }
@@ -3791,36 +3925,40 @@ var WriteId = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseWriteId();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.clientId = reader.bytes();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.sequence = reader.uint64();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.lowestUnfinished = reader.uint64();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.retry = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -3835,7 +3973,7 @@ function createBaseGetRequest() {
   };
 }
 var GetRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.key.length !== 0) {
       writer.uint32(10).bytes(message.key);
     }
@@ -3845,24 +3983,26 @@ var GetRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseGetRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.key = reader.bytes();
           continue;
-        case 10:
+        }
+        case 10: {
           if (tag !== 80) {
             break;
           }
           message.passedOn = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -3879,7 +4019,7 @@ function createBaseGetReply() {
   };
 }
 var GetReply = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.found !== false) {
       writer.uint32(8).bool(message.found);
     }
@@ -3895,36 +4035,40 @@ var GetReply = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseGetReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.found = reader.bool();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.value = reader.bytes();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.version = reader.uint64();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.ttlMs = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -3944,7 +4088,7 @@ function createBasePutRequest() {
   };
 }
 var PutRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.key.length !== 0) {
       writer.uint32(10).bytes(message.key);
     }
@@ -3969,54 +4113,61 @@ var PutRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBasePutRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.key = reader.bytes();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.value = reader.bytes();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.condition = Condition.decode(reader, reader.uint32(), message.condition);
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
           message.writeId = WriteId.decode(reader, reader.uint32(), message.writeId);
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.ttlMs = reader.uint64();
           continue;
-        case 9:
+        }
+        case 9: {
           if (tag !== 72) {
             break;
           }
           message.atMostOnce = reader.bool();
           continue;
-        case 10:
+        }
+        case 10: {
           if (tag !== 80) {
             break;
           }
           message.passedOn = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -4034,7 +4185,7 @@ function createBaseDeleteRequest() {
   };
 }
 var DeleteRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.key.length !== 0) {
       writer.uint32(10).bytes(message.key);
     }
@@ -4053,42 +4204,47 @@ var DeleteRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseDeleteRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.key = reader.bytes();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.condition = Condition.decode(reader, reader.uint32(), message.condition);
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.writeId = WriteId.decode(reader, reader.uint32(), message.writeId);
           continue;
-        case 9:
+        }
+        case 9: {
           if (tag !== 72) {
             break;
           }
           message.atMostOnce = reader.bool();
           continue;
-        case 10:
+        }
+        case 10: {
           if (tag !== 80) {
             break;
           }
           message.passedOn = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -4107,7 +4263,7 @@ function createBaseAddRequest() {
   };
 }
 var AddRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.key.length !== 0) {
       writer.uint32(10).bytes(message.key);
     }
@@ -4129,48 +4285,54 @@ var AddRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseAddRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.key = reader.bytes();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.by = reader.int64();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.writeId = WriteId.decode(reader, reader.uint32(), message.writeId);
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.ttlMs = reader.uint64();
           continue;
-        case 9:
+        }
+        case 9: {
           if (tag !== 72) {
             break;
           }
           message.atMostOnce = reader.bool();
           continue;
-        case 10:
+        }
+        case 10: {
           if (tag !== 80) {
             break;
           }
           message.passedOn = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -4185,7 +4347,7 @@ function createBaseAddReply() {
   };
 }
 var AddReply = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.sum !== 0) {
       writer.uint32(8).int64(message.sum);
     }
@@ -4195,24 +4357,26 @@ var AddReply = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseAddReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.sum = reader.int64();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.version = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -4233,7 +4397,7 @@ function createBaseTxnRequest() {
   };
 }
 var TxnRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.conditions) {
       KeyCondition.encode(v, writer.uint32(10).fork()).ldelim();
     }
@@ -4261,63 +4425,71 @@ var TxnRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseTxnRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.conditions.push(KeyCondition.decode(reader, reader.uint32()));
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           reader.countElement();
           message.writes.push(TxnWrite.decode(reader, reader.uint32()));
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           reader.countElement();
           message.reads.push(reader.bytes());
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
           message.writeId = WriteId.decode(reader, reader.uint32(), message.writeId);
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.age = reader.uint64();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 48) {
             break;
           }
           message.reserve = reader.bool();
           continue;
-        case 9:
+        }
+        case 9: {
           if (tag !== 72) {
             break;
           }
           message.atMostOnce = reader.bool();
           continue;
-        case 10:
+        }
+        case 10: {
           if (tag !== 80) {
             break;
           }
           message.passedOn = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -4332,7 +4504,7 @@ function createBaseKeyCondition() {
   };
 }
 var KeyCondition = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.key.length !== 0) {
       writer.uint32(10).bytes(message.key);
     }
@@ -4342,24 +4514,26 @@ var KeyCondition = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseKeyCondition();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.key = reader.bytes();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.condition = Condition.decode(reader, reader.uint32(), message.condition);
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -4376,7 +4550,7 @@ function createBaseTxnWrite() {
   };
 }
 var TxnWrite = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.key.length !== 0) {
       writer.uint32(10).bytes(message.key);
     }
@@ -4392,36 +4566,40 @@ var TxnWrite = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseTxnWrite();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.key = reader.bytes();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.value = reader.bytes();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.ttlMs = reader.uint64();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.delete = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -4438,7 +4616,7 @@ function createBaseTxnReply() {
   };
 }
 var TxnReply = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.outcome !== 0) {
       writer.uint32(8).int32(message.outcome);
     }
@@ -4454,38 +4632,42 @@ var TxnReply = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseTxnReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.outcome = reader.int32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           reader.countElement();
           message.failed.push(FailedCondition.decode(reader, reader.uint32()));
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           reader.countElement();
           message.values.push(GetReply.decode(reader, reader.uint32()));
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.age = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -4500,7 +4682,7 @@ function createBaseFailedCondition() {
   };
 }
 var FailedCondition = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.index !== 0) {
       writer.uint32(8).uint32(message.index);
     }
@@ -4510,24 +4692,26 @@ var FailedCondition = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseFailedCondition();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.index = reader.uint32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.version = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -4544,7 +4728,7 @@ function createBaseWriteReply() {
   };
 }
 var WriteReply = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.outcome !== 0) {
       writer.uint32(8).int32(message.outcome);
     }
@@ -4560,36 +4744,40 @@ var WriteReply = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseWriteReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.outcome = reader.int32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.version = reader.uint64();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.epoch = reader.uint64();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
           message.value = reader.bytes();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -4614,7 +4802,7 @@ function createBaseOperation() {
   };
 }
 var Operation = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.id !== 0) {
       writer.uint32(8).uint32(message.id);
     }
@@ -4654,84 +4842,96 @@ var Operation = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseOperation();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.id = reader.uint32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.kind = reader.int32();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.key = reader.bytes();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
           message.value = reader.bytes();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 42) {
             break;
           }
           message.condition = Condition.decode(reader, reader.uint32(), message.condition);
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 48) {
             break;
           }
           message.sequence = reader.uint64();
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 56) {
             break;
           }
           message.retry = reader.bool();
           continue;
-        case 8:
+        }
+        case 8: {
           if (tag !== 64) {
             break;
           }
           message.timeLeftMs = reader.uint32();
           continue;
-        case 9:
+        }
+        case 9: {
           if (tag !== 72) {
             break;
           }
           message.ttlMs = reader.uint64();
           continue;
-        case 10:
+        }
+        case 10: {
           if (tag !== 80) {
             break;
           }
           message.isLock = reader.bool();
           continue;
-        case 11:
+        }
+        case 11: {
           if (tag !== 90) {
             break;
           }
           message.session = reader.bytes();
           continue;
-        case 15:
+        }
+        case 15: {
           if (tag !== 120) {
             break;
           }
           message.db = reader.uint32();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -4747,7 +4947,7 @@ function createBaseOperationBatch() {
   };
 }
 var OperationBatch = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.operations) {
       Operation.encode(v, writer.uint32(10).fork()).ldelim();
     }
@@ -4760,31 +4960,34 @@ var OperationBatch = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseOperationBatch();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.operations.push(Operation.decode(reader, reader.uint32()));
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.clientId = reader.bytes();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.lowestUnfinished = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -4805,7 +5008,7 @@ function createBaseReply() {
   };
 }
 var Reply = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.id !== 0) {
       writer.uint32(8).uint32(message.id);
     }
@@ -4833,60 +5036,68 @@ var Reply = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.id = reader.uint32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.outcome = reader.int32();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.found = reader.bool();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
           message.value = reader.bytes();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.version = reader.uint64();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 48) {
             break;
           }
           message.epoch = reader.uint64();
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 58) {
             break;
           }
           message.error = ErrorDetail.decode(reader, reader.uint32(), message.error);
           continue;
-        case 8:
+        }
+        case 8: {
           if (tag !== 64) {
             break;
           }
           message.ttlMs = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -4901,7 +5112,7 @@ function createBaseReplyBatch() {
   };
 }
 var ReplyBatch = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.replies) {
       Reply.encode(v, writer.uint32(10).fork()).ldelim();
     }
@@ -4911,25 +5122,27 @@ var ReplyBatch = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseReplyBatch();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.replies.push(Reply.decode(reader, reader.uint32()));
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.nodeId = reader.string();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -4954,12 +5167,14 @@ function createBaseListRequest() {
   };
 }
 var ListRequest = {
-  encode(message, writer = Writer.create()) {
-    writer.uint32(10).fork();
-    for (const v of message.slots) {
-      writer.uint32(v);
+  encode(message, writer = new Writer()) {
+    if (message.slots.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.slots) {
+        writer.uint32(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
     if (message.from.length !== 0) {
       writer.uint32(18).bytes(message.from);
     }
@@ -4996,13 +5211,13 @@ var ListRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseListRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag === 8) {
             reader.countElement();
             message.slots.push(reader.uint32());
@@ -5018,72 +5233,84 @@ var ListRequest = {
             continue;
           }
           break;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.from = reader.bytes();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.until = reader.bytes();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.limit = reader.uint32();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.keysOnly = reader.bool();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 48) {
             break;
           }
           message.types = reader.bool();
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 56) {
             break;
           }
           message.withoutWaiters = reader.bool();
           continue;
-        case 8:
+        }
+        case 8: {
           if (tag !== 64) {
             break;
           }
           message.roots = reader.bool();
           continue;
-        case 9:
+        }
+        case 9: {
           if (tag !== 72) {
             break;
           }
           message.reverse = reader.bool();
           continue;
-        case 10:
+        }
+        case 10: {
           if (tag !== 80) {
             break;
           }
           message.takesPartialCopy = reader.bool();
           continue;
-        case 11:
+        }
+        case 11: {
           if (tag !== 88) {
             break;
           }
           message.withoutSessions = reader.bool();
           continue;
-        case 15:
+        }
+        case 15: {
           if (tag !== 120) {
             break;
           }
           message.db = reader.uint32();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -5104,7 +5331,7 @@ function createBaseListedEntry() {
   };
 }
 var ListedEntry = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.key.length !== 0) {
       writer.uint32(10).bytes(message.key);
     }
@@ -5132,60 +5359,68 @@ var ListedEntry = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseListedEntry();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.key = reader.bytes();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.value = reader.bytes();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.version = reader.uint64();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.ttlMs = reader.uint64();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 42) {
             break;
           }
           message.type = reader.string();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 48) {
             break;
           }
           message.space = reader.uint32();
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 57) {
             break;
           }
           message.expiresAtMs = reader.double();
           continue;
-        case 8:
+        }
+        case 8: {
           if (tag !== 64) {
             break;
           }
           message.isKept = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -5201,7 +5436,7 @@ function createBaseListReply() {
   };
 }
 var ListReply = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.entries) {
       ListedEntry.encode(v, writer.uint32(10).fork()).ldelim();
     }
@@ -5214,32 +5449,35 @@ var ListReply = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseListReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.entries.push(ListedEntry.decode(reader, reader.uint32()));
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.next = reader.bytes();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           reader.countElement();
           message.refused.push(ErrorDetail.decode(reader, reader.uint32()));
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -5254,7 +5492,7 @@ function createBaseCountReply() {
   };
 }
 var CountReply = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.keys !== 0) {
       writer.uint32(8).uint64(message.keys);
     }
@@ -5264,25 +5502,27 @@ var CountReply = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseCountReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.keys = reader.uint64();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           reader.countElement();
           message.refused.push(ErrorDetail.decode(reader, reader.uint32()));
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -5309,7 +5549,7 @@ function createBaseWatchRequest() {
   };
 }
 var WatchRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.from.length !== 0) {
       writer.uint32(10).bytes(message.from);
     }
@@ -5355,97 +5595,111 @@ var WatchRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseWatchRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.from = reader.bytes();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.until = reader.bytes();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           reader.countElement();
           message.places.push(WatchPlace.decode(reader, reader.uint32()));
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.taken = reader.uint64();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.anyOrder = reader.bool();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 48) {
             break;
           }
           message.types = reader.bool();
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 56) {
             break;
           }
           message.rows = reader.bool();
           continue;
-        case 8:
+        }
+        case 8: {
           if (tag !== 64) {
             break;
           }
           message.pages = reader.bool();
           continue;
-        case 9:
+        }
+        case 9: {
           if (tag !== 72) {
             break;
           }
           message.db = reader.uint32();
           continue;
-        case 10:
+        }
+        case 10: {
           if (tag !== 80) {
             break;
           }
           message.longValues = reader.bool();
           continue;
-        case 11:
+        }
+        case 11: {
           if (tag !== 88) {
             break;
           }
           message.cut = reader.uint64();
           continue;
-        case 12:
+        }
+        case 12: {
           if (tag !== 96) {
             break;
           }
           message.storedDeadlines = reader.bool();
           continue;
-        case 13:
+        }
+        case 13: {
           if (tag !== 104) {
             break;
           }
           message.wideTags = reader.bool();
           continue;
-        case 14:
+        }
+        case 14: {
           if (tag !== 112) {
             break;
           }
           message.resumable = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -5465,7 +5719,7 @@ function createBaseWatchPlace() {
   };
 }
 var WatchPlace = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.slot !== 0) {
       writer.uint32(8).uint32(message.slot);
     }
@@ -5490,54 +5744,61 @@ var WatchPlace = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseWatchPlace();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.slot = reader.uint32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.lsn = reader.uint64();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.below = reader.bytes();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.asking = reader.uint32();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.cursor = reader.uint64();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 50) {
             break;
           }
           message.term = reader.string();
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 56) {
             break;
           }
           message.namesThrough = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -5552,7 +5813,7 @@ function createBaseWatchReply() {
   };
 }
 var WatchReply = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.number !== 0) {
       writer.uint32(8).uint64(message.number);
     }
@@ -5562,25 +5823,27 @@ var WatchReply = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseWatchReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.number = reader.uint64();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           reader.countElement();
           message.news.push(SlotNews.decode(reader, reader.uint32()));
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -5600,7 +5863,7 @@ function createBaseSlotNews() {
   };
 }
 var SlotNews = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.place !== void 0) {
       WatchPlace.encode(message.place, writer.uint32(10).fork()).ldelim();
     }
@@ -5625,55 +5888,62 @@ var SlotNews = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseSlotNews();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.place = WatchPlace.decode(reader, reader.uint32(), message.place);
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           reader.countElement();
           message.changes.push(Change.decode(reader, reader.uint32()));
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.stretch = Stretch.decode(reader, reader.uint32(), message.stretch);
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
           message.refused = ErrorDetail.decode(reader, reader.uint32(), message.refused);
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 42) {
             break;
           }
           message.resumption = Resumption.decode(reader, reader.uint32(), message.resumption);
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 50) {
             break;
           }
           message.cut = CutNote.decode(reader, reader.uint32(), message.cut);
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 56) {
             break;
           }
           message.isUpToDate = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -5688,7 +5958,7 @@ function createBaseResumption() {
   };
 }
 var Resumption = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.isContained !== false) {
       writer.uint32(8).bool(message.isContained);
     }
@@ -5698,24 +5968,26 @@ var Resumption = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseResumption();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.isContained = reader.bool();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.isSameEpoch = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -5735,7 +6007,7 @@ function createBaseCutNote() {
   };
 }
 var CutNote = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.id !== 0) {
       writer.uint32(8).uint64(message.id);
     }
@@ -5760,54 +6032,61 @@ var CutNote = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseCutNote();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.id = reader.uint64();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.lsn = reader.uint64();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.slot = SlotCut.decode(reader, reader.uint32(), message.slot);
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 33) {
             break;
           }
           message.offsetMs = reader.double();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 41) {
             break;
           }
           message.wallMs = reader.double();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 49) {
             break;
           }
           message.waitedMs = reader.double();
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 58) {
             break;
           }
           message.failure = ErrorDetail.decode(reader, reader.uint32(), message.failure);
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -5823,7 +6102,7 @@ function createBaseSlotCut() {
   };
 }
 var SlotCut = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.term !== void 0) {
       writer.uint32(10).string(message.term);
     }
@@ -5836,30 +6115,33 @@ var SlotCut = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseSlotCut();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.term = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.keys = reader.uint64();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.seal = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -5881,7 +6163,7 @@ function createBaseChange() {
   };
 }
 var Change = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.key.length !== 0) {
       writer.uint32(10).bytes(message.key);
     }
@@ -5912,66 +6194,75 @@ var Change = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseChange();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.key = reader.bytes();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.value = reader.bytes();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.version = reader.uint64();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.deleted = reader.bool();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.expired = reader.bool();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 48) {
             break;
           }
           message.ttlMs = reader.uint64();
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 58) {
             break;
           }
           message.type = reader.string();
           continue;
-        case 8:
+        }
+        case 8: {
           if (tag !== 64) {
             break;
           }
           message.space = reader.uint32();
           continue;
-        case 9:
+        }
+        case 9: {
           if (tag !== 73) {
             break;
           }
           message.expiresAtMs = reader.double();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -5987,7 +6278,7 @@ function createBaseStretch() {
   };
 }
 var Stretch = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.from.length !== 0) {
       writer.uint32(10).bytes(message.from);
     }
@@ -6000,31 +6291,34 @@ var Stretch = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseStretch();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.from = reader.bytes();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.until = reader.bytes();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           reader.countElement();
           message.entries.push(ListedEntry.decode(reader, reader.uint32()));
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -6039,25 +6333,27 @@ function createBaseDumpRequest() {
   };
 }
 var DumpRequest = {
-  encode(message, writer = Writer.create()) {
-    writer.uint32(10).fork();
-    for (const v of message.slots) {
-      writer.uint32(v);
+  encode(message, writer = new Writer()) {
+    if (message.slots.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.slots) {
+        writer.uint32(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
     if (message.keysOnly !== false) {
       writer.uint32(16).bool(message.keysOnly);
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseDumpRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag === 8) {
             reader.countElement();
             message.slots.push(reader.uint32());
@@ -6073,12 +6369,14 @@ var DumpRequest = {
             continue;
           }
           break;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.keysOnly = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -6095,7 +6393,7 @@ function createBaseDumpEntry() {
   };
 }
 var DumpEntry = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.key.length !== 0) {
       writer.uint32(10).bytes(message.key);
     }
@@ -6111,36 +6409,40 @@ var DumpEntry = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseDumpEntry();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.key = reader.bytes();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.value = reader.bytes();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.version = reader.uint64();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.slot = reader.uint32();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -6154,26 +6456,27 @@ function createBaseDumpPage() {
   };
 }
 var DumpPage = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.entries) {
       DumpEntry.encode(v, writer.uint32(10).fork()).ldelim();
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseDumpPage();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.entries.push(DumpEntry.decode(reader, reader.uint32()));
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -6187,25 +6490,26 @@ function createBaseGetRingRequest() {
   };
 }
 var GetRingRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.knowsShards !== void 0) {
       writer.uint32(8).bool(message.knowsShards);
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseGetRingRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.knowsShards = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -6220,7 +6524,7 @@ function createBaseWatchRingRequest() {
   };
 }
 var WatchRingRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.aboveVersion !== 0) {
       writer.uint32(8).uint64(message.aboveVersion);
     }
@@ -6230,24 +6534,26 @@ var WatchRingRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseWatchRingRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.aboveVersion = reader.uint64();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.knowsShards = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -6261,25 +6567,26 @@ function createBaseGetSlotRequest() {
   };
 }
 var GetSlotRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.key.length !== 0) {
       writer.uint32(10).bytes(message.key);
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseGetSlotRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.key = reader.bytes();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -6297,7 +6604,7 @@ function createBaseGetSlotReply() {
   };
 }
 var GetSlotReply = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.hash !== 0) {
       writer.uint32(8).uint32(message.hash);
     }
@@ -6316,42 +6623,47 @@ var GetSlotReply = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseGetSlotReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.hash = reader.uint32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.slot = reader.uint32();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.epoch = reader.uint64();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.ringVersion = reader.uint64();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 42) {
             break;
           }
           message.owner = RingNode.decode(reader, reader.uint32(), message.owner);
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -6363,12 +6675,12 @@ function createBasePingRequest() {
   return {};
 }
 var PingRequest = {
-  encode(_, writer = Writer.create()) {
+  encode(_, writer = new Writer()) {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBasePingRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
@@ -6390,7 +6702,7 @@ function createBasePingReply() {
   };
 }
 var PingReply = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.role !== "") {
       writer.uint32(10).string(message.role);
     }
@@ -6409,42 +6721,47 @@ var PingReply = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBasePingReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.role = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.active = reader.bool();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.ringVersion = reader.uint64();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
           message.node = NodeRef.decode(reader, reader.uint32(), message.node);
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.isStopping = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -6458,25 +6775,26 @@ function createBaseIdentifyRequest() {
   };
 }
 var IdentifyRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.knowsAcl !== void 0) {
       writer.uint32(8).bool(message.knowsAcl);
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseIdentifyRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.knowsAcl = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -6493,7 +6811,7 @@ function createBaseIdentity() {
   };
 }
 var Identity = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.user !== "") {
       writer.uint32(10).string(message.user);
     }
@@ -6509,36 +6827,40 @@ var Identity = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseIdentity();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.user = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.admin = reader.bool();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.rights = User.decode(reader, reader.uint32(), message.rights);
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.ringVersion = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -6550,12 +6872,12 @@ function createBaseStatusRequest() {
   return {};
 }
 var StatusRequest = {
-  encode(_, writer = Writer.create()) {
+  encode(_, writer = new Writer()) {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseStatusRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
@@ -6589,7 +6911,7 @@ function createBaseSlotStatus() {
   };
 }
 var SlotStatus = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.slot !== 0) {
       writer.uint32(8).uint32(message.slot);
     }
@@ -6644,114 +6966,131 @@ var SlotStatus = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseSlotStatus();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.slot = reader.uint32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.epoch = reader.uint64();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.lastLsn = reader.uint64();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.committedLsn = reader.uint64();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.keys = reader.uint64();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 48) {
             break;
           }
           message.bytes = reader.uint64();
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 56) {
             break;
           }
           message.serving = reader.bool();
           continue;
-        case 8:
+        }
+        case 8: {
           if (tag !== 66) {
             break;
           }
           message.reason = reader.string();
           continue;
-        case 12:
+        }
+        case 12: {
           if (tag !== 96) {
             break;
           }
           message.damaged = reader.bool();
           continue;
-        case 13:
+        }
+        case 13: {
           if (tag !== 104) {
             break;
           }
           message.otherKeys = reader.uint64();
           continue;
-        case 14:
+        }
+        case 14: {
           if (tag !== 112) {
             break;
           }
           message.functionRows = reader.uint64();
           continue;
-        case 15:
+        }
+        case 15: {
           if (tag !== 120) {
             break;
           }
           message.lostValues = reader.uint64();
           continue;
-        case 20:
+        }
+        case 20: {
           if (tag !== 160) {
             break;
           }
           message.lacksLease = reader.bool();
           continue;
-        case 16:
+        }
+        case 16: {
           if (tag !== 130) {
             break;
           }
           message.forceable = NodeRef.decode(reader, reader.uint32(), message.forceable);
           continue;
-        case 22:
+        }
+        case 22: {
           if (tag !== 176) {
             break;
           }
           message.lacksMajority = reader.bool();
           continue;
-        case 17:
+        }
+        case 17: {
           if (tag !== 138) {
             break;
           }
           message.stalled = NodeRef.decode(reader, reader.uint32(), message.stalled);
           continue;
-        case 21:
+        }
+        case 21: {
           if (tag !== 170) {
             break;
           }
           message.awaited = NodeRef.decode(reader, reader.uint32(), message.awaited);
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -6765,26 +7104,27 @@ function createBaseLogEnds() {
   };
 }
 var LogEnds = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.ends) {
       LogEnd.encode(v, writer.uint32(10).fork()).ldelim();
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseLogEnds();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.ends.push(LogEnd.decode(reader, reader.uint32()));
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -6800,7 +7140,7 @@ function createBaseLogEnd() {
   };
 }
 var LogEnd = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.slot !== 0) {
       writer.uint32(8).uint32(message.slot);
     }
@@ -6813,30 +7153,33 @@ var LogEnd = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseLogEnd();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.slot = reader.uint32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.lastEpoch = reader.uint64();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.lastLsn = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -6853,7 +7196,7 @@ function createBaseTransferStatus() {
   };
 }
 var TransferStatus = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.slots !== 0) {
       writer.uint32(8).uint32(message.slots);
     }
@@ -6869,36 +7212,40 @@ var TransferStatus = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseTransferStatus();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.slots = reader.uint32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.bytesSent = reader.uint64();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.bytesLeft = reader.uint64();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 33) {
             break;
           }
           message.bytesPerSecond = reader.double();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -6919,7 +7266,7 @@ function createBaseFollowerStatus() {
   };
 }
 var FollowerStatus = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.node !== void 0) {
       NodeRef.encode(message.node, writer.uint32(10).fork()).ldelim();
     }
@@ -6947,60 +7294,68 @@ var FollowerStatus = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseFollowerStatus();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.node = NodeRef.decode(reader, reader.uint32(), message.node);
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.address = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.slots = reader.uint32();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.inSync = reader.uint32();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.lag = reader.uint64();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 50) {
             break;
           }
           message.transfer = TransferStatus.decode(reader, reader.uint32(), message.transfer);
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 57) {
             break;
           }
           message.lagBytes = reader.double();
           continue;
-        case 8:
+        }
+        case 8: {
           if (tag !== 65) {
             break;
           }
           message.catchUpMs = reader.double();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -7017,7 +7372,7 @@ function createBaseMismatchStatus() {
   };
 }
 var MismatchStatus = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.slot !== 0) {
       writer.uint32(8).uint32(message.slot);
     }
@@ -7033,37 +7388,41 @@ var MismatchStatus = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseMismatchStatus();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.slot = reader.uint32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.lsn = reader.uint64();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           reader.countElement();
           message.wrong.push(NodeRef.decode(reader, reader.uint32()));
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 33) {
             break;
           }
           message.agoMs = reader.double();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -7077,26 +7436,27 @@ function createBaseForeignNodes() {
   };
 }
 var ForeignNodes = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.nodes) {
       ForeignNode.encode(v, writer.uint32(10).fork()).ldelim();
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseForeignNodes();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.nodes.push(ForeignNode.decode(reader, reader.uint32()));
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -7112,7 +7472,7 @@ function createBaseForeignNode() {
   };
 }
 var ForeignNode = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.node !== void 0) {
       NodeRef.encode(message.node, writer.uint32(10).fork()).ldelim();
     }
@@ -7125,30 +7485,33 @@ var ForeignNode = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseForeignNode();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.node = NodeRef.decode(reader, reader.uint32(), message.node);
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.address = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.clusterId = reader.string();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -7209,7 +7572,7 @@ function createBaseStatusReply() {
   };
 }
 var StatusReply = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.role !== "") {
       writer.uint32(10).string(message.role);
     }
@@ -7273,11 +7636,13 @@ var StatusReply = {
     if (message.refusesRecords !== void 0) {
       writer.uint32(376).bool(message.refusesRecords);
     }
-    writer.uint32(138).fork();
-    for (const v of message.aside) {
-      writer.uint32(v);
+    if (message.aside.length !== 0) {
+      writer.uint32(138).fork();
+      for (const v of message.aside) {
+        writer.uint32(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
     if (message.halted !== "") {
       writer.uint32(162).string(message.halted);
     }
@@ -7359,143 +7724,164 @@ var StatusReply = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseStatusReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.role = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.address = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.node = NodeRef.decode(reader, reader.uint32(), message.node);
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.active = reader.bool();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.ringVersion = reader.uint64();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 50) {
             break;
           }
           message.coordinator = reader.string();
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 58) {
             break;
           }
           reader.countElement();
           message.slots.push(SlotStatus.decode(reader, reader.uint32()));
           continue;
-        case 8:
+        }
+        case 8: {
           if (tag !== 65) {
             break;
           }
           message.uptimeMs = reader.double();
           continue;
-        case 9:
+        }
+        case 9: {
           if (tag !== 74) {
             break;
           }
           message.version = reader.string();
           continue;
-        case 10:
+        }
+        case 10: {
           if (tag !== 82) {
             break;
           }
           message.writer = reader.string();
           continue;
-        case 11:
+        }
+        case 11: {
           if (tag !== 90) {
             break;
           }
           reader.countElement();
           message.followers.push(FollowerStatus.decode(reader, reader.uint32()));
           continue;
-        case 12:
+        }
+        case 12: {
           if (tag !== 96) {
             break;
           }
           message.minInSync = reader.uint32();
           continue;
-        case 48:
+        }
+        case 48: {
           if (tag !== 384) {
             break;
           }
           message.isMinInSyncAuto = reader.bool();
           continue;
-        case 49:
+        }
+        case 49: {
           if (tag !== 394) {
             break;
           }
           message.outOfSync = LogEnds.decode(reader, reader.uint32(), message.outOfSync);
           continue;
-        case 13:
+        }
+        case 13: {
           if (tag !== 104) {
             break;
           }
           message.transferBytesPerSecond = reader.uint64();
           continue;
-        case 14:
+        }
+        case 14: {
           if (tag !== 114) {
             break;
           }
           reader.countElement();
           message.masters.push(reader.string());
           continue;
-        case 15:
+        }
+        case 15: {
           if (tag !== 122) {
             break;
           }
           reader.countElement();
           message.mismatches.push(MismatchStatus.decode(reader, reader.uint32()));
           continue;
-        case 16:
+        }
+        case 16: {
           if (tag !== 130) {
             break;
           }
           message.refusesWrites = reader.string();
           continue;
-        case 120:
+        }
+        case 120: {
           if (tag !== 960) {
             break;
           }
           message.isOutOfMemory = reader.bool();
           continue;
-        case 46:
+        }
+        case 46: {
           if (tag !== 368) {
             break;
           }
           message.isAtMaxmemory = reader.bool();
           continue;
-        case 47:
+        }
+        case 47: {
           if (tag !== 376) {
             break;
           }
           message.refusesRecords = reader.bool();
           continue;
-        case 17:
+        }
+        case 17: {
           if (tag === 136) {
             reader.countElement();
             message.aside.push(reader.uint32());
@@ -7511,162 +7897,189 @@ var StatusReply = {
             continue;
           }
           break;
-        case 20:
+        }
+        case 20: {
           if (tag !== 162) {
             break;
           }
           message.halted = reader.string();
           continue;
-        case 110:
+        }
+        case 110: {
           if (tag !== 882) {
             break;
           }
           message.foreign = ForeignNodes.decode(reader, reader.uint32(), message.foreign);
           continue;
-        case 21:
+        }
+        case 21: {
           if (tag !== 169) {
             break;
           }
           message.longestPauseMs = reader.double();
           continue;
-        case 141:
+        }
+        case 141: {
           if (tag !== 1128) {
             break;
           }
           message.waitingClients = reader.uint32();
           continue;
-        case 22:
+        }
+        case 22: {
           if (tag !== 178) {
             break;
           }
           message.traffic = Traffic.decode(reader, reader.uint32(), message.traffic);
           continue;
-        case 30:
+        }
+        case 30: {
           if (tag !== 240) {
             break;
           }
           message.keyBytesMax = reader.uint32();
           continue;
-        case 31:
+        }
+        case 31: {
           if (tag !== 248) {
             break;
           }
           message.valueBytesMax = reader.uint32();
           continue;
-        case 60:
+        }
+        case 60: {
           if (tag !== 482) {
             break;
           }
           message.machine = MachineStatus.decode(reader, reader.uint32(), message.machine);
           continue;
-        case 32:
+        }
+        case 32: {
           if (tag !== 258) {
             break;
           }
           message.waiting = WaitingKeys.decode(reader, reader.uint32(), message.waiting);
           continue;
-        case 33:
+        }
+        case 33: {
           if (tag !== 266) {
             break;
           }
           message.name = reader.string();
           continue;
-        case 34:
+        }
+        case 34: {
           if (tag !== 273) {
             break;
           }
           message.freeBytes = reader.double();
           continue;
-        case 35:
+        }
+        case 35: {
           if (tag !== 280) {
             break;
           }
           message.storedBytes = reader.uint64();
           continue;
-        case 36:
+        }
+        case 36: {
           if (tag !== 290) {
             break;
           }
           message.redis = reader.string();
           continue;
-        case 95:
+        }
+        case 95: {
           if (tag !== 762) {
             break;
           }
           message.announcement = Announcement.decode(reader, reader.uint32(), message.announcement);
           continue;
-        case 37:
+        }
+        case 37: {
           if (tag !== 296) {
             break;
           }
           message.memoryBytes = reader.uint64();
           continue;
-        case 38:
+        }
+        case 38: {
           if (tag !== 304) {
             break;
           }
           message.memoryBytesMax = reader.uint64();
           continue;
-        case 80:
+        }
+        case 80: {
           if (tag !== 642) {
             break;
           }
           message.archive = ArchiveStatus.decode(reader, reader.uint32(), message.archive);
           continue;
-        case 40:
+        }
+        case 40: {
           if (tag !== 322) {
             break;
           }
           message.links = Links.decode(reader, reader.uint32(), message.links);
           continue;
-        case 45:
+        }
+        case 45: {
           if (tag !== 361) {
             break;
           }
           message.syncMs = reader.double();
           continue;
-        case 70:
+        }
+        case 70: {
           if (tag !== 561) {
             break;
           }
           message.wallMs = reader.double();
           continue;
-        case 62:
+        }
+        case 62: {
           if (tag !== 498) {
             break;
           }
           message.launch = Launch.decode(reader, reader.uint32(), message.launch);
           continue;
-        case 109:
+        }
+        case 109: {
           if (tag !== 874) {
             break;
           }
           message.indexes = IndexesStatus.decode(reader, reader.uint32(), message.indexes);
           continue;
-        case 122:
+        }
+        case 122: {
           if (tag !== 978) {
             break;
           }
           message.tls = reader.string();
           continue;
-        case 123:
+        }
+        case 123: {
           if (tag !== 986) {
             break;
           }
           message.sharedSettings = ServerSettings.decode(reader, reader.uint32(), message.sharedSettings);
           continue;
-        case 160:
+        }
+        case 160: {
           if (tag !== 1282) {
             break;
           }
           message.troubles = Troubles.decode(reader, reader.uint32(), message.troubles);
           continue;
-        case 171:
+        }
+        case 171: {
           if (tag !== 1370) {
             break;
           }
           message.leftOpen = reader.string();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -7680,26 +8093,27 @@ function createBaseTroubles() {
   };
 }
 var Troubles = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.all) {
       TroubleStatus.encode(v, writer.uint32(10).fork()).ldelim();
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseTroubles();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.all.push(TroubleStatus.decode(reader, reader.uint32()));
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -7718,7 +8132,7 @@ function createBaseTroubleStatus() {
   };
 }
 var TroubleStatus = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.name !== "") {
       writer.uint32(10).string(message.name);
     }
@@ -7740,48 +8154,54 @@ var TroubleStatus = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseTroubleStatus();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.name = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.kind = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.weight = reader.string();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
           message.what = reader.string();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 42) {
             break;
           }
           message.cause = reader.string();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 50) {
             break;
           }
           message.todo = reader.string();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -7795,26 +8215,27 @@ function createBaseServerSettings() {
   };
 }
 var ServerSettings = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.values) {
       SettingValue.encode(v, writer.uint32(10).fork()).ldelim();
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseServerSettings();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.values.push(SettingValue.decode(reader, reader.uint32()));
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -7829,7 +8250,7 @@ function createBaseSettingValue() {
   };
 }
 var SettingValue = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.name !== "") {
       writer.uint32(10).string(message.name);
     }
@@ -7839,24 +8260,26 @@ var SettingValue = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseSettingValue();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.name = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.value = reader.string();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -7872,7 +8295,7 @@ function createBasePod() {
   };
 }
 var Pod = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.name !== "") {
       writer.uint32(10).string(message.name);
     }
@@ -7885,30 +8308,33 @@ var Pod = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBasePod();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.name = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.namespace = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.helmRelease = reader.string();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -7929,7 +8355,7 @@ function createBaseLaunch() {
   };
 }
 var Launch = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.kind !== "") {
       writer.uint32(10).string(message.kind);
     }
@@ -7957,60 +8383,68 @@ var Launch = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseLaunch();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.kind = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.master = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.directory = reader.string();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
           message.redis = reader.string();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.isRedisOpen = reader.bool();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 50) {
             break;
           }
           message.sentinelName = reader.string();
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 56) {
             break;
           }
           message.hostMemoryBytes = reader.uint64();
           continue;
-        case 8:
+        }
+        case 8: {
           if (tag !== 66) {
             break;
           }
           message.pod = Pod.decode(reader, reader.uint32(), message.pod);
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -8028,7 +8462,7 @@ function createBaseAnnouncement() {
   };
 }
 var Announcement = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.data !== void 0) {
       Endpoint.encode(message.data, writer.uint32(10).fork()).ldelim();
     }
@@ -8047,42 +8481,47 @@ var Announcement = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseAnnouncement();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.data = Endpoint.decode(reader, reader.uint32(), message.data);
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.cluster = Endpoint.decode(reader, reader.uint32(), message.cluster);
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.sentinelPort = reader.uint32();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
           message.shards = Endpoint.decode(reader, reader.uint32(), message.shards);
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 42) {
             break;
           }
           message.keyspaceEvents = reader.string();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -8099,7 +8538,7 @@ function createBaseEndpoint() {
   };
 }
 var Endpoint = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.host !== "") {
       writer.uint32(10).string(message.host);
     }
@@ -8115,36 +8554,40 @@ var Endpoint = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseEndpoint();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.host = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.hostname = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.port = reader.uint32();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.tlsPort = reader.uint32();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -8163,7 +8606,7 @@ function createBaseMachineStatus() {
   };
 }
 var MachineStatus = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.voters) {
       writer.uint32(10).string(v);
     }
@@ -8185,51 +8628,57 @@ var MachineStatus = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseMachineStatus();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.voters.push(reader.string());
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.serves = reader.bool();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.problem = MachineProblem.decode(reader, reader.uint32(), message.problem);
           continue;
-        case 10:
+        }
+        case 10: {
           if (tag !== 80) {
             break;
           }
           message.isLastMember = reader.bool();
           continue;
-        case 11:
+        }
+        case 11: {
           if (tag !== 90) {
             break;
           }
           reader.countElement();
           message.blockedVoters.push(reader.string());
           continue;
-        case 12:
+        }
+        case 12: {
           if (tag !== 98) {
             break;
           }
           reader.countElement();
           message.reached.push(reader.string());
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -8246,7 +8695,7 @@ function createBaseMachineProblem() {
   };
 }
 var MachineProblem = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.what !== "") {
       writer.uint32(10).string(message.what);
     }
@@ -8262,36 +8711,40 @@ var MachineProblem = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseMachineProblem();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.what = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.todo = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.isWaiting = reader.bool();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.isCertain = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -8308,39 +8761,44 @@ function createBaseWaitingKeys() {
   };
 }
 var WaitingKeys = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.count !== 0) {
       writer.uint32(8).uint32(message.count);
     }
-    writer.uint32(18).fork();
-    for (const v of message.slots) {
-      writer.uint32(v);
+    if (message.slots.length !== 0) {
+      writer.uint32(18).fork();
+      for (const v of message.slots) {
+        writer.uint32(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
-    writer.uint32(26).fork();
-    for (const v of message.holders) {
-      writer.uint32(v);
+    if (message.holders.length !== 0) {
+      writer.uint32(26).fork();
+      for (const v of message.holders) {
+        writer.uint32(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
     for (const v of message.named) {
       WaitingKey.encode(v, writer.uint32(34).fork()).ldelim();
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseWaitingKeys();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.count = reader.uint32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag === 16) {
             reader.countElement();
             message.slots.push(reader.uint32());
@@ -8356,7 +8814,8 @@ var WaitingKeys = {
             continue;
           }
           break;
-        case 3:
+        }
+        case 3: {
           if (tag === 24) {
             reader.countElement();
             message.holders.push(reader.uint32());
@@ -8372,13 +8831,15 @@ var WaitingKeys = {
             continue;
           }
           break;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
           reader.countElement();
           message.named.push(WaitingKey.decode(reader, reader.uint32()));
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -8395,7 +8856,7 @@ function createBaseWaitingKey() {
   };
 }
 var WaitingKey = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.key.length !== 0) {
       writer.uint32(10).bytes(message.key);
     }
@@ -8411,36 +8872,40 @@ var WaitingKey = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseWaitingKey();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.key = reader.bytes();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.isPrefix = reader.bool();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.database = reader.uint32();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 33) {
             break;
           }
           message.waitedMs = reader.double();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -8456,7 +8921,7 @@ function createBaseLinks() {
   };
 }
 var Links = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.broken) {
       BrokenLink.encode(v, writer.uint32(10).fork()).ldelim();
     }
@@ -8469,32 +8934,35 @@ var Links = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseLinks();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.broken.push(BrokenLink.decode(reader, reader.uint32()));
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.isCutOff = reader.bool();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           reader.countElement();
           message.narrow.push(NodeRef.decode(reader, reader.uint32()));
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -8509,7 +8977,7 @@ function createBaseBrokenLink() {
   };
 }
 var BrokenLink = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.to !== void 0) {
       NodeRef.encode(message.to, writer.uint32(10).fork()).ldelim();
     }
@@ -8519,24 +8987,26 @@ var BrokenLink = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseBrokenLink();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.to = NodeRef.decode(reader, reader.uint32(), message.to);
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.reachedBy = NodeRef.decode(reader, reader.uint32(), message.reachedBy);
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -8556,54 +9026,65 @@ function createBaseTraffic() {
   };
 }
 var Traffic = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.stepMs !== 0) {
       writer.uint32(9).double(message.stepMs);
     }
-    writer.uint32(18).fork();
-    for (const v of message.reads) {
-      writer.uint32(v);
+    if (message.reads.length !== 0) {
+      writer.uint32(18).fork();
+      for (const v of message.reads) {
+        writer.uint32(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
-    writer.uint32(26).fork();
-    for (const v of message.writes) {
-      writer.uint32(v);
+    if (message.writes.length !== 0) {
+      writer.uint32(26).fork();
+      for (const v of message.writes) {
+        writer.uint32(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
-    writer.uint32(34).fork();
-    for (const v of message.slowMs) {
-      writer.double(v);
+    if (message.slowMs.length !== 0) {
+      writer.uint32(34).fork();
+      for (const v of message.slowMs) {
+        writer.double(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
-    writer.uint32(42).fork();
-    for (const v of message.medianMs) {
-      writer.double(v);
+    if (message.medianMs.length !== 0) {
+      writer.uint32(42).fork();
+      for (const v of message.medianMs) {
+        writer.double(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
-    writer.uint32(50).fork();
-    for (const v of message.errors) {
-      writer.uint32(v);
+    if (message.errors.length !== 0) {
+      writer.uint32(50).fork();
+      for (const v of message.errors) {
+        writer.uint32(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
     if (message.endedAgoMs !== void 0) {
       writer.uint32(57).double(message.endedAgoMs);
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseTraffic();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 9) {
             break;
           }
           message.stepMs = reader.double();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag === 16) {
             reader.countElement();
             message.reads.push(reader.uint32());
@@ -8619,7 +9100,8 @@ var Traffic = {
             continue;
           }
           break;
-        case 3:
+        }
+        case 3: {
           if (tag === 24) {
             reader.countElement();
             message.writes.push(reader.uint32());
@@ -8635,7 +9117,8 @@ var Traffic = {
             continue;
           }
           break;
-        case 4:
+        }
+        case 4: {
           if (tag === 33) {
             reader.countElement();
             message.slowMs.push(reader.double());
@@ -8651,7 +9134,8 @@ var Traffic = {
             continue;
           }
           break;
-        case 5:
+        }
+        case 5: {
           if (tag === 41) {
             reader.countElement();
             message.medianMs.push(reader.double());
@@ -8667,7 +9151,8 @@ var Traffic = {
             continue;
           }
           break;
-        case 6:
+        }
+        case 6: {
           if (tag === 48) {
             reader.countElement();
             message.errors.push(reader.uint32());
@@ -8683,12 +9168,14 @@ var Traffic = {
             continue;
           }
           break;
-        case 7:
+        }
+        case 7: {
           if (tag !== 57) {
             break;
           }
           message.endedAgoMs = reader.double();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -8712,7 +9199,7 @@ function createBaseArchiveStatus() {
   };
 }
 var ArchiveStatus = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.url !== "") {
       writer.uint32(10).string(message.url);
     }
@@ -8749,79 +9236,90 @@ var ArchiveStatus = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseArchiveStatus();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.url = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.isRunning = reader.bool();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.cut = reader.uint64();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 33) {
             break;
           }
           message.atMs = reader.double();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 41) {
             break;
           }
           message.ageMs = reader.double();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 50) {
             break;
           }
           message.trouble = reader.string();
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 56) {
             break;
           }
           message.isRefused = reader.bool();
           continue;
-        case 8:
+        }
+        case 8: {
           if (tag !== 66) {
             break;
           }
           message.loss = reader.string();
           continue;
-        case 9:
+        }
+        case 9: {
           if (tag !== 74) {
             break;
           }
           reader.countElement();
           message.warnings.push(reader.string());
           continue;
-        case 10:
+        }
+        case 10: {
           if (tag !== 80) {
             break;
           }
           message.queuedBytes = reader.uint64();
           continue;
-        case 11:
+        }
+        case 11: {
           if (tag !== 89) {
             break;
           }
           message.baseAtMs = reader.double();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -8837,35 +9335,38 @@ function createBaseIndexesStatus() {
   };
 }
 var IndexesStatus = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.unready) {
       UnreadyIndex.encode(v, writer.uint32(10).fork()).ldelim();
     }
-    writer.uint32(18).fork();
-    for (const v of message.awaitedSlots) {
-      writer.uint32(v);
+    if (message.awaitedSlots.length !== 0) {
+      writer.uint32(18).fork();
+      for (const v of message.awaitedSlots) {
+        writer.uint32(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
     for (const v of message.leftOut) {
       LeftOutDocuments.encode(v, writer.uint32(26).fork()).ldelim();
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseIndexesStatus();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.unready.push(UnreadyIndex.decode(reader, reader.uint32()));
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag === 16) {
             reader.countElement();
             message.awaitedSlots.push(reader.uint32());
@@ -8881,13 +9382,15 @@ var IndexesStatus = {
             continue;
           }
           break;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           reader.countElement();
           message.leftOut.push(LeftOutDocuments.decode(reader, reader.uint32()));
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -8903,7 +9406,7 @@ function createBaseLeftOutDocuments() {
   };
 }
 var LeftOutDocuments = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.name !== "") {
       writer.uint32(10).string(message.name);
     }
@@ -8916,30 +9419,33 @@ var LeftOutDocuments = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseLeftOutDocuments();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.name = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.documents = reader.uint64();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.cause = reader.string();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -8955,7 +9461,7 @@ function createBaseUnreadyIndex() {
   };
 }
 var UnreadyIndex = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.name !== "") {
       writer.uint32(10).string(message.name);
     }
@@ -8968,30 +9474,33 @@ var UnreadyIndex = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseUnreadyIndex();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.name = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 17) {
             break;
           }
           message.share = reader.double();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.problem = reader.string();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -9164,12 +9673,12 @@ function createBaseConfirmRingRequest() {
   return {};
 }
 var ConfirmRingRequest = {
-  encode(_, writer = Writer.create()) {
+  encode(_, writer = new Writer()) {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseConfirmRingRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
@@ -9187,25 +9696,26 @@ function createBaseDrainRequest() {
   };
 }
 var DrainRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.node !== void 0) {
       NodeRef.encode(message.node, writer.uint32(10).fork()).ldelim();
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseDrainRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.node = NodeRef.decode(reader, reader.uint32(), message.node);
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -9217,12 +9727,12 @@ function createBaseDrainReply() {
   return {};
 }
 var DrainReply = {
-  encode(_, writer = Writer.create()) {
+  encode(_, writer = new Writer()) {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseDrainReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
@@ -9240,25 +9750,26 @@ function createBaseMemberRequest() {
   };
 }
 var MemberRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.node !== void 0) {
       NodeRef.encode(message.node, writer.uint32(10).fork()).ldelim();
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseMemberRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.node = NodeRef.decode(reader, reader.uint32(), message.node);
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -9272,25 +9783,26 @@ function createBaseRebalanceRequest() {
   };
 }
 var RebalanceRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.undo !== false) {
       writer.uint32(8).bool(message.undo);
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseRebalanceRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.undo = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -9305,31 +9817,34 @@ function createBaseCopiesRequest() {
   };
 }
 var CopiesRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.node !== void 0) {
       NodeRef.encode(message.node, writer.uint32(10).fork()).ldelim();
     }
-    writer.uint32(18).fork();
-    for (const v of message.slots) {
-      writer.uint32(v);
+    if (message.slots.length !== 0) {
+      writer.uint32(18).fork();
+      for (const v of message.slots) {
+        writer.uint32(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseCopiesRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.node = NodeRef.decode(reader, reader.uint32(), message.node);
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag === 16) {
             reader.countElement();
             message.slots.push(reader.uint32());
@@ -9345,6 +9860,7 @@ var CopiesRequest = {
             continue;
           }
           break;
+        }
       }
       reader.skip(tag);
     }
@@ -9358,26 +9874,27 @@ function createBaseCopiesReply() {
   };
 }
 var CopiesReply = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.copies) {
       CopyState.encode(v, writer.uint32(10).fork()).ldelim();
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseCopiesReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.copies.push(CopyState.decode(reader, reader.uint32()));
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -9398,7 +9915,7 @@ function createBaseCopyState() {
   };
 }
 var CopyState = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.slot !== 0) {
       writer.uint32(8).uint32(message.slot);
     }
@@ -9426,60 +9943,68 @@ var CopyState = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseCopyState();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.slot = reader.uint32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.lastEpoch = reader.uint64();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.lastLsn = reader.uint64();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.keys = reader.uint64();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.bytes = reader.uint64();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 50) {
             break;
           }
           message.unusable = reader.string();
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 56) {
             break;
           }
           message.serving = reader.bool();
           continue;
-        case 8:
+        }
+        case 8: {
           if (tag !== 66) {
             break;
           }
           message.salvaged = SalvageReport.decode(reader, reader.uint32(), message.salvaged);
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -9500,7 +10025,7 @@ function createBaseSalvageReport() {
   };
 }
 var SalvageReport = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.lineage !== 0) {
       writer.uint32(8).uint64(message.lineage);
     }
@@ -9528,61 +10053,69 @@ var SalvageReport = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseSalvageReport();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.lineage = reader.uint64();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.lastEpoch = reader.uint64();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.lastLsn = reader.uint64();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.keysKept = reader.uint64();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.keysLost = reader.uint64();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 50) {
             break;
           }
           reader.countElement();
           message.lost.push(reader.bytes());
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 58) {
             break;
           }
           message.unusable = reader.string();
           continue;
-        case 8:
+        }
+        case 8: {
           if (tag !== 66) {
             break;
           }
           message.details = SalvageDetails.decode(reader, reader.uint32(), message.details);
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -9599,33 +10132,37 @@ function createBaseSalvageDetails() {
   };
 }
 var SalvageDetails = {
-  encode(message, writer = Writer.create()) {
-    writer.uint32(10).fork();
-    for (const v of message.lostDbs) {
-      writer.uint32(v);
+  encode(message, writer = new Writer()) {
+    if (message.lostDbs.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.lostDbs) {
+        writer.uint32(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
     if (message.keysDamaged !== 0) {
       writer.uint32(16).uint64(message.keysDamaged);
     }
     for (const v of message.damaged) {
       writer.uint32(26).bytes(v);
     }
-    writer.uint32(34).fork();
-    for (const v of message.damagedDbs) {
-      writer.uint32(v);
+    if (message.damagedDbs.length !== 0) {
+      writer.uint32(34).fork();
+      for (const v of message.damagedDbs) {
+        writer.uint32(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseSalvageDetails();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag === 8) {
             reader.countElement();
             message.lostDbs.push(reader.uint32());
@@ -9641,20 +10178,23 @@ var SalvageDetails = {
             continue;
           }
           break;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.keysDamaged = reader.uint64();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           reader.countElement();
           message.damaged.push(reader.bytes());
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag === 32) {
             reader.countElement();
             message.damagedDbs.push(reader.uint32());
@@ -9670,6 +10210,7 @@ var SalvageDetails = {
             continue;
           }
           break;
+        }
       }
       reader.skip(tag);
     }
@@ -9687,7 +10228,7 @@ function createBaseForceOwnerRequest() {
   };
 }
 var ForceOwnerRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.slots) {
       ForcedSlot.encode(v, writer.uint32(10).fork()).ldelim();
     }
@@ -9706,43 +10247,48 @@ var ForceOwnerRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseForceOwnerRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.slots.push(ForcedSlot.decode(reader, reader.uint32()));
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.node = NodeRef.decode(reader, reader.uint32(), message.node);
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.by = reader.string();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.ownerIsDead = reader.bool();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.acceptEmpty = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -9758,7 +10304,7 @@ function createBaseForcedSlot() {
   };
 }
 var ForcedSlot = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.slot !== 0) {
       writer.uint32(8).uint32(message.slot);
     }
@@ -9771,30 +10317,33 @@ var ForcedSlot = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseForcedSlot();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.slot = reader.uint32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.epoch = reader.uint64();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.isrSeq = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -9808,25 +10357,26 @@ function createBaseRaiseVersionsRequest() {
   };
 }
 var RaiseVersionsRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.above !== 0) {
       writer.uint32(8).uint64(message.above);
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseRaiseVersionsRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.above = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -9843,7 +10393,7 @@ function createBaseChangeUserRequest() {
   };
 }
 var ChangeUserRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.name !== "") {
       writer.uint32(10).string(message.name);
     }
@@ -9873,19 +10423,20 @@ var ChangeUserRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseChangeUserRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.name = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
@@ -9894,7 +10445,8 @@ var ChangeUserRequest = {
             add: reader.string()
           };
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
@@ -9903,7 +10455,8 @@ var ChangeUserRequest = {
             remove: reader.bool()
           };
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
@@ -9912,7 +10465,8 @@ var ChangeUserRequest = {
             admin: reader.bool()
           };
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 42) {
             break;
           }
@@ -9921,7 +10475,8 @@ var ChangeUserRequest = {
             allow: Rule.decode(reader, reader.uint32(), message.change?.$case === "allow" ? message.change.allow : void 0)
           };
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 50) {
             break;
           }
@@ -9930,18 +10485,21 @@ var ChangeUserRequest = {
             edits: UserEdits.decode(reader, reader.uint32(), message.change?.$case === "edits" ? message.change.edits : void 0)
           };
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 58) {
             break;
           }
           message.passwords = PasswordChange.decode(reader, reader.uint32(), message.passwords);
           continue;
-        case 8:
+        }
+        case 8: {
           if (tag !== 66) {
             break;
           }
           message.file = FileChange.decode(reader, reader.uint32(), message.file);
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -9956,7 +10514,7 @@ function createBaseFileChange() {
   };
 }
 var FileChange = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.lines) {
       PastUser.encode(v, writer.uint32(10).fork()).ldelim();
     }
@@ -9966,25 +10524,27 @@ var FileChange = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseFileChange();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.lines.push(PastUser.decode(reader, reader.uint32()));
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.historyVersion = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -10001,7 +10561,7 @@ function createBasePasswordChange() {
   };
 }
 var PasswordChange = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.added) {
       Password.encode(v, writer.uint32(10).fork()).ldelim();
     }
@@ -10017,37 +10577,41 @@ var PasswordChange = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBasePasswordChange();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.added.push(Password.decode(reader, reader.uint32()));
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.requirepass = Password.decode(reader, reader.uint32(), message.requirepass);
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.configured = ConfiguredPassword.decode(reader, reader.uint32(), message.configured);
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
           message.restored = SavedLogins.decode(reader, reader.uint32(), message.restored);
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -10064,7 +10628,7 @@ function createBaseConfiguredPassword() {
   };
 }
 var ConfiguredPassword = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.machine !== "") {
       writer.uint32(10).string(message.machine);
     }
@@ -10080,36 +10644,40 @@ var ConfiguredPassword = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseConfiguredPassword();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.machine = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.password = Password.decode(reader, reader.uint32(), message.password);
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.isChanged = reader.bool();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.declaresDefault = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -10121,12 +10689,12 @@ function createBaseRotateSecretRequest() {
   return {};
 }
 var RotateSecretRequest = {
-  encode(_, writer = Writer.create()) {
+  encode(_, writer = new Writer()) {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseRotateSecretRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
@@ -10142,12 +10710,12 @@ function createBaseRotateSecretReply() {
   return {};
 }
 var RotateSecretReply = {
-  encode(_, writer = Writer.create()) {
+  encode(_, writer = new Writer()) {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseRotateSecretReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
@@ -10163,12 +10731,12 @@ function createBaseRequireTlsRequest() {
   return {};
 }
 var RequireTlsRequest = {
-  encode(_, writer = Writer.create()) {
+  encode(_, writer = new Writer()) {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseRequireTlsRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
@@ -10184,12 +10752,12 @@ function createBaseSettingsRequest() {
   return {};
 }
 var SettingsRequest = {
-  encode(_, writer = Writer.create()) {
+  encode(_, writer = new Writer()) {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseSettingsRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
@@ -10207,26 +10775,27 @@ function createBaseUserEdits() {
   };
 }
 var UserEdits = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.edits) {
       UserEdit.encode(v, writer.uint32(10).fork()).ldelim();
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseUserEdits();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.edits.push(UserEdit.decode(reader, reader.uint32()));
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -10243,7 +10812,7 @@ function createBaseUserEdit() {
   };
 }
 var UserEdit = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.name !== "") {
       writer.uint32(10).string(message.name);
     }
@@ -10259,37 +10828,41 @@ var UserEdit = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseUserEdit();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.name = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           reader.countElement();
           message.rules.push(reader.string());
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.remove = reader.bool();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
           message.initial = User.decode(reader, reader.uint32(), message.initial);
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -10303,25 +10876,26 @@ function createBaseAcceptRingRequest() {
   };
 }
 var AcceptRingRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.from !== void 0) {
       NodeRef.encode(message.from, writer.uint32(10).fork()).ldelim();
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseAcceptRingRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.from = NodeRef.decode(reader, reader.uint32(), message.from);
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -10338,7 +10912,7 @@ function createBaseRecoverRequest() {
   };
 }
 var RecoverRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.isConfirmed !== false) {
       writer.uint32(8).bool(message.isConfirmed);
     }
@@ -10354,37 +10928,41 @@ var RecoverRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseRecoverRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.isConfirmed = reader.bool();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           reader.countElement();
           message.missing.push(reader.string());
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.isAlone = reader.bool();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
           message.by = reader.string();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -10399,7 +10977,7 @@ function createBaseRecoveryPlan() {
   };
 }
 var RecoveryPlan = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.survivors) {
       writer.uint32(10).string(v);
     }
@@ -10409,26 +10987,28 @@ var RecoveryPlan = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseRecoveryPlan();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.survivors.push(reader.string());
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           reader.countElement();
           message.missing.push(reader.string());
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -10447,7 +11027,7 @@ function createBaseSetMaxmemoryRequest() {
   };
 }
 var SetMaxmemoryRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.bytes !== void 0) {
       writer.uint32(8).uint64(message.bytes);
     }
@@ -10469,48 +11049,54 @@ var SetMaxmemoryRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseSetMaxmemoryRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.bytes = reader.uint64();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.policy = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.isConfigured = reader.bool();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.raisedFrom = reader.uint64();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 42) {
             break;
           }
           message.directives = reader.string();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 48) {
             break;
           }
           message.isSuspended = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -10524,25 +11110,26 @@ function createBaseSetKeyspaceEventsRequest() {
   };
 }
 var SetKeyspaceEventsRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.classes !== "") {
       writer.uint32(10).string(message.classes);
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseSetKeyspaceEventsRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.classes = reader.string();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -10559,7 +11146,7 @@ function createBaseFinalExportRequest() {
   };
 }
 var FinalExportRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.step !== "") {
       writer.uint32(10).string(message.step);
     }
@@ -10575,36 +11162,40 @@ var FinalExportRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseFinalExportRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.step = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.exporter = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.target = reader.string();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.willFinish = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -10619,7 +11210,7 @@ function createBaseSetLoaderRequest() {
   };
 }
 var SetLoaderRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.loader !== void 0) {
       writer.uint32(10).string(message.loader);
     }
@@ -10629,24 +11220,26 @@ var SetLoaderRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseSetLoaderRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.loader = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.replaces = reader.string();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -10662,7 +11255,7 @@ function createBaseSetFollowingRequest() {
   };
 }
 var SetFollowingRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.following !== void 0) {
       Following.encode(message.following, writer.uint32(10).fork()).ldelim();
     }
@@ -10675,30 +11268,33 @@ var SetFollowingRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseSetFollowingRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.following = Following.decode(reader, reader.uint32(), message.following);
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.replaces = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.usedBytes = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -10714,7 +11310,7 @@ function createBaseArchiveRequest() {
   };
 }
 var ArchiveRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.action !== "") {
       writer.uint32(10).string(message.action);
     }
@@ -10727,30 +11323,33 @@ var ArchiveRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseArchiveRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.action = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.name = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.through = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -10767,7 +11366,7 @@ function createBaseArchiveReply() {
   };
 }
 var ArchiveReply = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.url !== "") {
       writer.uint32(10).string(message.url);
     }
@@ -10783,36 +11382,40 @@ var ArchiveReply = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseArchiveReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.url = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.cut = reader.uint64();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 25) {
             break;
           }
           message.atMs = reader.double();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
           message.keyFile = reader.string();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -10827,7 +11430,7 @@ function createBaseFlushMark() {
   };
 }
 var FlushMark = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.id !== void 0) {
       writer.uint32(8).uint32(message.id);
     }
@@ -10837,24 +11440,26 @@ var FlushMark = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseFlushMark();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.id = reader.uint32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.isOff = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -11084,12 +11689,12 @@ function createBaseIndexesRequest() {
   return {};
 }
 var IndexesRequest = {
-  encode(_, writer = Writer.create()) {
+  encode(_, writer = new Writer()) {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseIndexesRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
@@ -11108,7 +11713,7 @@ function createBaseIndexesReply() {
   };
 }
 var IndexesReply = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.catalog.length !== 0) {
       writer.uint32(10).bytes(message.catalog);
     }
@@ -11118,24 +11723,26 @@ var IndexesReply = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseIndexesReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.catalog = reader.bytes();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.lsn = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -11151,12 +11758,14 @@ function createBaseSearchRequest() {
   };
 }
 var SearchRequest = {
-  encode(message, writer = Writer.create()) {
-    writer.uint32(10).fork();
-    for (const v of message.slots) {
-      writer.uint32(v);
+  encode(message, writer = new Writer()) {
+    if (message.slots.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.slots) {
+        writer.uint32(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
     if (message.question !== "") {
       writer.uint32(18).string(message.question);
     }
@@ -11166,13 +11775,13 @@ var SearchRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseSearchRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag === 8) {
             reader.countElement();
             message.slots.push(reader.uint32());
@@ -11188,18 +11797,21 @@ var SearchRequest = {
             continue;
           }
           break;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.question = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.ticket = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -11214,7 +11826,7 @@ function createBaseSearchReply() {
   };
 }
 var SearchReply = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.answer.length !== 0) {
       writer.uint32(10).bytes(message.answer);
     }
@@ -11224,24 +11836,26 @@ var SearchReply = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseSearchReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.answer = reader.bytes();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.ticket = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -11256,7 +11870,7 @@ function createBaseCursorRequest() {
   };
 }
 var CursorRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.id !== 0) {
       writer.uint32(8).uint32(message.id);
     }
@@ -11280,19 +11894,20 @@ var CursorRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseCursorRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.id = reader.uint32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
@@ -11301,7 +11916,8 @@ var CursorRequest = {
             open: OpenCursor.decode(reader, reader.uint32(), message.step?.$case === "open" ? message.step.open : void 0)
           };
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
@@ -11310,7 +11926,8 @@ var CursorRequest = {
             fill: FillCursor.decode(reader, reader.uint32(), message.step?.$case === "fill" ? message.step.fill : void 0)
           };
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
@@ -11319,7 +11936,8 @@ var CursorRequest = {
             read: ReadCursor.decode(reader, reader.uint32(), message.step?.$case === "read" ? message.step.read : void 0)
           };
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 42) {
             break;
           }
@@ -11328,7 +11946,8 @@ var CursorRequest = {
             advance: AdvanceCursor.decode(reader, reader.uint32(), message.step?.$case === "advance" ? message.step.advance : void 0)
           };
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 50) {
             break;
           }
@@ -11337,6 +11956,7 @@ var CursorRequest = {
             close: CloseCursor.decode(reader, reader.uint32(), message.step?.$case === "close" ? message.step.close : void 0)
           };
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -11354,7 +11974,7 @@ function createBaseOpenCursor() {
   };
 }
 var OpenCursor = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.index !== "") {
       writer.uint32(10).string(message.index);
     }
@@ -11373,42 +11993,47 @@ var OpenCursor = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseOpenCursor();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.index = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.bytes = reader.uint64();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.total = reader.uint64();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.pageRows = reader.uint32();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.idleMs = reader.uint32();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -11423,7 +12048,7 @@ function createBaseFillCursor() {
   };
 }
 var FillCursor = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.offset !== 0) {
       writer.uint32(8).uint64(message.offset);
     }
@@ -11433,24 +12058,26 @@ var FillCursor = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseFillCursor();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.offset = reader.uint64();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.piece = reader.bytes();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -11467,7 +12094,7 @@ function createBaseReadCursor() {
   };
 }
 var ReadCursor = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.reader !== 0) {
       writer.uint32(8).uint64(message.reader);
     }
@@ -11483,36 +12110,40 @@ var ReadCursor = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseReadCursor();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.reader = reader.uint64();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.pageRows = reader.uint32();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.bytes = reader.uint64();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.rows = reader.uint32();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -11527,7 +12158,7 @@ function createBaseAdvanceCursor() {
   };
 }
 var AdvanceCursor = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.reader !== 0) {
       writer.uint32(8).uint64(message.reader);
     }
@@ -11537,24 +12168,26 @@ var AdvanceCursor = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseAdvanceCursor();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.reader = reader.uint64();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.bytes = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -11566,12 +12199,12 @@ function createBaseCloseCursor() {
   return {};
 }
 var CloseCursor = {
-  encode(_, writer = Writer.create()) {
+  encode(_, writer = new Writer()) {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseCloseCursor();
     while (reader.pos < end2) {
       const tag = reader.tag();
@@ -11590,7 +12223,7 @@ function createBaseCursorReply() {
   };
 }
 var CursorReply = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.id !== 0) {
       writer.uint32(8).uint32(message.id);
     }
@@ -11600,24 +12233,26 @@ var CursorReply = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseCursorReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.id = reader.uint32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.piece = CursorPiece.decode(reader, reader.uint32(), message.piece);
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -11635,7 +12270,7 @@ function createBaseCursorPiece() {
   };
 }
 var CursorPiece = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.bytes.length !== 0) {
       writer.uint32(10).bytes(message.bytes);
     }
@@ -11654,42 +12289,47 @@ var CursorPiece = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseCursorPiece();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.bytes = reader.bytes();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.rows = reader.uint32();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.endsPage = reader.bool();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.endsCursor = reader.bool();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.total = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -11704,7 +12344,7 @@ function createBasePauseExpiryRequest() {
   };
 }
 var PauseExpiryRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.durationMs !== 0) {
       writer.uint32(8).uint64(message.durationMs);
     }
@@ -11714,24 +12354,26 @@ var PauseExpiryRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBasePauseExpiryRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.durationMs = reader.uint64();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.holdsReads = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -11746,7 +12388,7 @@ function createBaseLoggedChange() {
   };
 }
 var LoggedChange = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.change !== "") {
       writer.uint32(10).string(message.change);
     }
@@ -11756,24 +12398,26 @@ var LoggedChange = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseLoggedChange();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.change = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.isUncertain = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -11785,12 +12429,12 @@ function createBaseLogChangeReply() {
   return {};
 }
 var LogChangeReply = {
-  encode(_, writer = Writer.create()) {
+  encode(_, writer = new Writer()) {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseLogChangeReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
@@ -11806,12 +12450,12 @@ function createBasePortRulesRequest() {
   return {};
 }
 var PortRulesRequest = {
-  encode(_, writer = Writer.create()) {
+  encode(_, writer = new Writer()) {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBasePortRulesRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
@@ -11831,7 +12475,7 @@ function createBasePortRules() {
   };
 }
 var PortRules = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.renamedCommands) {
       writer.uint32(10).string(v);
     }
@@ -11844,31 +12488,34 @@ var PortRules = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBasePortRules();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.renamedCommands.push(reader.string());
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.pause = reader.int32();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.parameters = reader.string();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -11880,12 +12527,12 @@ function createBaseResumeExpiryRequest() {
   return {};
 }
 var ResumeExpiryRequest = {
-  encode(_, writer = Writer.create()) {
+  encode(_, writer = new Writer()) {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseResumeExpiryRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
@@ -11901,12 +12548,12 @@ function createBaseExpiryReply() {
   return {};
 }
 var ExpiryReply = {
-  encode(_, writer = Writer.create()) {
+  encode(_, writer = new Writer()) {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseExpiryReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
@@ -11922,12 +12569,12 @@ function createBaseKillScriptsRequest() {
   return {};
 }
 var KillScriptsRequest = {
-  encode(_, writer = Writer.create()) {
+  encode(_, writer = new Writer()) {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseKillScriptsRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
@@ -11945,25 +12592,26 @@ function createBaseKillScriptsReply() {
   };
 }
 var KillScriptsReply = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.killed !== 0) {
       writer.uint32(8).uint32(message.killed);
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseKillScriptsReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.killed = reader.uint32();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -11983,12 +12631,14 @@ function createBaseScanRequest() {
   };
 }
 var ScanRequest = {
-  encode(message, writer = Writer.create()) {
-    writer.uint32(10).fork();
-    for (const v of message.slots) {
-      writer.uint32(v);
+  encode(message, writer = new Writer()) {
+    if (message.slots.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.slots) {
+        writer.uint32(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
     if (message.position !== 0) {
       writer.uint32(16).uint32(message.position);
     }
@@ -12010,13 +12660,13 @@ var ScanRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseScanRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag === 8) {
             reader.countElement();
             message.slots.push(reader.uint32());
@@ -12032,42 +12682,49 @@ var ScanRequest = {
             continue;
           }
           break;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.position = reader.uint32();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.db = reader.uint32();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.count = reader.uint32();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 42) {
             break;
           }
           message.pattern = reader.bytes();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 50) {
             break;
           }
           message.type = reader.string();
           continue;
-        case 8:
+        }
+        case 8: {
           if (tag !== 64) {
             break;
           }
           message.minBytes = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -12084,7 +12741,7 @@ function createBaseScanReply() {
   };
 }
 var ScanReply = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.keys) {
       writer.uint32(10).bytes(v);
     }
@@ -12100,37 +12757,41 @@ var ScanReply = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseScanReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.keys.push(reader.bytes());
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.visited = reader.uint32();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.slotsDone = reader.uint32();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.position = reader.uint32();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -12148,12 +12809,14 @@ function createBaseSizesRequest() {
   };
 }
 var SizesRequest = {
-  encode(message, writer = Writer.create()) {
-    writer.uint32(10).fork();
-    for (const v of message.slots) {
-      writer.uint32(v);
+  encode(message, writer = new Writer()) {
+    if (message.slots.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.slots) {
+        writer.uint32(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
     if (message.estimate !== false) {
       writer.uint32(16).bool(message.estimate);
     }
@@ -12169,13 +12832,13 @@ var SizesRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseSizesRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag === 8) {
             reader.countElement();
             message.slots.push(reader.uint32());
@@ -12191,30 +12854,35 @@ var SizesRequest = {
             continue;
           }
           break;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.estimate = reader.bool();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.flush = reader.bool();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.db = reader.uint32();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.withoutSessions = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -12233,45 +12901,55 @@ function createBaseSizesReply() {
   };
 }
 var SizesReply = {
-  encode(message, writer = Writer.create()) {
-    writer.uint32(10).fork();
-    for (const v of message.keys) {
-      writer.uint64(v);
+  encode(message, writer = new Writer()) {
+    if (message.keys.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.keys) {
+        writer.uint64(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
-    writer.uint32(18).fork();
-    for (const v of message.expiring) {
-      writer.uint64(v);
+    if (message.expiring.length !== 0) {
+      writer.uint32(18).fork();
+      for (const v of message.expiring) {
+        writer.uint64(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
-    writer.uint32(34).fork();
-    for (const v of message.ttlSumsMs) {
-      writer.double(v);
+    if (message.ttlSumsMs.length !== 0) {
+      writer.uint32(34).fork();
+      for (const v of message.ttlSumsMs) {
+        writer.double(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
-    writer.uint32(42).fork();
-    for (const v of message.expiringHashes) {
-      writer.double(v);
+    if (message.expiringHashes.length !== 0) {
+      writer.uint32(42).fork();
+      for (const v of message.expiringHashes) {
+        writer.double(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
     if (message.slotsDone !== 0) {
       writer.uint32(24).uint32(message.slotsDone);
     }
-    writer.uint32(50).fork();
-    for (const v of message.highDatabases) {
-      writer.uint32(v);
+    if (message.highDatabases.length !== 0) {
+      writer.uint32(50).fork();
+      for (const v of message.highDatabases) {
+        writer.uint32(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseSizesReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag === 8) {
             reader.countElement();
             message.keys.push(reader.uint64());
@@ -12287,7 +12965,8 @@ var SizesReply = {
             continue;
           }
           break;
-        case 2:
+        }
+        case 2: {
           if (tag === 16) {
             reader.countElement();
             message.expiring.push(reader.uint64());
@@ -12303,7 +12982,8 @@ var SizesReply = {
             continue;
           }
           break;
-        case 4:
+        }
+        case 4: {
           if (tag === 33) {
             reader.countElement();
             message.ttlSumsMs.push(reader.double());
@@ -12319,7 +12999,8 @@ var SizesReply = {
             continue;
           }
           break;
-        case 5:
+        }
+        case 5: {
           if (tag === 41) {
             reader.countElement();
             message.expiringHashes.push(reader.double());
@@ -12335,13 +13016,15 @@ var SizesReply = {
             continue;
           }
           break;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.slotsDone = reader.uint32();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag === 48) {
             reader.countElement();
             message.highDatabases.push(reader.uint32());
@@ -12357,6 +13040,7 @@ var SizesReply = {
             continue;
           }
           break;
+        }
       }
       reader.skip(tag);
     }
@@ -12370,25 +13054,26 @@ function createBaseUsageRequest() {
   };
 }
 var UsageRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.withRunningTimes !== void 0) {
       writer.uint32(8).bool(message.withRunningTimes);
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseUsageRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.withRunningTimes = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -12404,7 +13089,7 @@ function createBaseRunningTime() {
   };
 }
 var RunningTime = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.command !== "") {
       writer.uint32(10).string(message.command);
     }
@@ -12417,30 +13102,33 @@ var RunningTime = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseRunningTime();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.command = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.runs = reader.uint64();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.microseconds = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -12463,22 +13151,28 @@ function createBaseUsageReply() {
   };
 }
 var UsageReply = {
-  encode(message, writer = Writer.create()) {
-    writer.uint32(10).fork();
-    for (const v of message.slots) {
-      writer.uint32(v);
+  encode(message, writer = new Writer()) {
+    if (message.slots.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.slots) {
+        writer.uint32(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
-    writer.uint32(18).fork();
-    for (const v of message.bytes) {
-      writer.uint64(v);
+    if (message.bytes.length !== 0) {
+      writer.uint32(18).fork();
+      for (const v of message.bytes) {
+        writer.uint64(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
-    writer.uint32(106).fork();
-    for (const v of message.unsweptBytes) {
-      writer.uint64(v);
+    if (message.unsweptBytes.length !== 0) {
+      writer.uint32(106).fork();
+      for (const v of message.unsweptBytes) {
+        writer.uint64(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
     if (message.isExhausted !== false) {
       writer.uint32(24).bool(message.isExhausted);
     }
@@ -12503,13 +13197,13 @@ var UsageReply = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseUsageReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag === 8) {
             reader.countElement();
             message.slots.push(reader.uint32());
@@ -12525,7 +13219,8 @@ var UsageReply = {
             continue;
           }
           break;
-        case 2:
+        }
+        case 2: {
           if (tag === 16) {
             reader.countElement();
             message.bytes.push(reader.uint64());
@@ -12541,7 +13236,8 @@ var UsageReply = {
             continue;
           }
           break;
-        case 13:
+        }
+        case 13: {
           if (tag === 104) {
             reader.countElement();
             message.unsweptBytes.push(reader.uint64());
@@ -12557,49 +13253,57 @@ var UsageReply = {
             continue;
           }
           break;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.isExhausted = reader.bool();
           continue;
-        case 11:
+        }
+        case 11: {
           if (tag !== 88) {
             break;
           }
           message.isDiskFull = reader.bool();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.evictedKeys = reader.uint64();
           continue;
-        case 10:
+        }
+        case 10: {
           if (tag !== 80) {
             break;
           }
           message.expiredKeys = reader.uint64();
           continue;
-        case 12:
+        }
+        case 12: {
           if (tag !== 96) {
             break;
           }
           message.expiredFields = reader.uint64();
           continue;
-        case 14:
+        }
+        case 14: {
           if (tag !== 114) {
             break;
           }
           reader.countElement();
           message.runningTimes.push(RunningTime.decode(reader, reader.uint32()));
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.ringVersion = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -12621,12 +13325,14 @@ function createBaseBrowseRequest() {
   };
 }
 var BrowseRequest = {
-  encode(message, writer = Writer.create()) {
-    writer.uint32(10).fork();
-    for (const v of message.slots) {
-      writer.uint32(v);
+  encode(message, writer = new Writer()) {
+    if (message.slots.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.slots) {
+        writer.uint32(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
     if (message.db !== 0) {
       writer.uint32(16).uint32(message.db);
     }
@@ -12654,13 +13360,13 @@ var BrowseRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseBrowseRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag === 8) {
             reader.countElement();
             message.slots.push(reader.uint32());
@@ -12676,54 +13382,63 @@ var BrowseRequest = {
             continue;
           }
           break;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.db = reader.uint32();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.prefix = reader.bytes();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 34) {
             break;
           }
           message.from = reader.bytes();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 42) {
             break;
           }
           message.separators = reader.bytes();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 48) {
             break;
           }
           message.limit = reader.uint32();
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 56) {
             break;
           }
           message.values = reader.bool();
           continue;
-        case 8:
+        }
+        case 8: {
           if (tag !== 64) {
             break;
           }
           message.takesPartialCopy = reader.bool();
           continue;
-        case 9:
+        }
+        case 9: {
           if (tag !== 72) {
             break;
           }
           message.withoutSessions = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -12742,7 +13457,7 @@ function createBaseDescribeRequest() {
   };
 }
 var DescribeRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.db !== 0) {
       writer.uint32(8).uint32(message.db);
     }
@@ -12764,48 +13479,54 @@ var DescribeRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseDescribeRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.db = reader.uint32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.key = reader.bytes();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.value = reader.bool();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.knownVersion = reader.uint64();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.takesPartialCopy = reader.bool();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 48) {
             break;
           }
           message.withoutSessions = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -12821,7 +13542,7 @@ function createBaseBrowseReply() {
   };
 }
 var BrowseReply = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.entries) {
       BrowsedEntry.encode(v, writer.uint32(10).fork()).ldelim();
     }
@@ -12834,32 +13555,35 @@ var BrowseReply = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseBrowseReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.entries.push(BrowsedEntry.decode(reader, reader.uint32()));
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.next = reader.bytes();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           reader.countElement();
           message.refused.push(ErrorDetail.decode(reader, reader.uint32()));
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -12879,7 +13603,7 @@ function createBaseBrowsedEntry() {
   };
 }
 var BrowsedEntry = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.key.length !== 0) {
       writer.uint32(10).bytes(message.key);
     }
@@ -12904,54 +13628,61 @@ var BrowsedEntry = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseBrowsedEntry();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.key = reader.bytes();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 16) {
             break;
           }
           message.keys = reader.uint64();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.type = reader.string();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.version = reader.uint64();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 40) {
             break;
           }
           message.ttlMs = reader.uint64();
           continue;
-        case 6:
+        }
+        case 6: {
           if (tag !== 48) {
             break;
           }
           message.bytes = reader.uint32();
           continue;
-        case 7:
+        }
+        case 7: {
           if (tag !== 58) {
             break;
           }
           message.value = reader.bytes();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -12965,26 +13696,27 @@ function createBaseFillRequest() {
   };
 }
 var FillRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     for (const v of message.rows) {
       FilledRow.encode(v, writer.uint32(10).fork()).ldelim();
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseFillRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           reader.countElement();
           message.rows.push(FilledRow.decode(reader, reader.uint32()));
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -13001,7 +13733,7 @@ function createBaseFilledRow() {
   };
 }
 var FilledRow = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.space !== 0) {
       writer.uint32(8).uint32(message.space);
     }
@@ -13017,36 +13749,40 @@ var FilledRow = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseFilledRow();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.space = reader.uint32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.key = reader.bytes();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           message.value = reader.bytes();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.ttlMs = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -13060,25 +13796,26 @@ function createBaseFillReply() {
   };
 }
 var FillReply = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.written !== 0) {
       writer.uint32(8).uint32(message.written);
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseFillReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.written = reader.uint32();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -13095,15 +13832,17 @@ function createBaseHoldRequest() {
   };
 }
 var HoldRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.id !== 0) {
       writer.uint32(8).uint64(message.id);
     }
-    writer.uint32(18).fork();
-    for (const v of message.slots) {
-      writer.uint32(v);
+    if (message.slots.length !== 0) {
+      writer.uint32(18).fork();
+      for (const v of message.slots) {
+        writer.uint32(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
     if (message.holdMs !== 0) {
       writer.uint32(24).uint32(message.holdMs);
     }
@@ -13113,19 +13852,20 @@ var HoldRequest = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseHoldRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.id = reader.uint64();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag === 16) {
             reader.countElement();
             message.slots.push(reader.uint32());
@@ -13141,18 +13881,21 @@ var HoldRequest = {
             continue;
           }
           break;
-        case 3:
+        }
+        case 3: {
           if (tag !== 24) {
             break;
           }
           message.holdMs = reader.uint32();
           continue;
-        case 4:
+        }
+        case 4: {
           if (tag !== 32) {
             break;
           }
           message.isPatient = reader.bool();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -13164,12 +13907,12 @@ function createBaseHoldReply() {
   return {};
 }
 var HoldReply = {
-  encode(_, writer = Writer.create()) {
+  encode(_, writer = new Writer()) {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseHoldReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
@@ -13187,25 +13930,26 @@ function createBaseReleaseRequest() {
   };
 }
 var ReleaseRequest = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.id !== 0) {
       writer.uint32(8).uint64(message.id);
     }
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseReleaseRequest();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.id = reader.uint64();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -13223,22 +13967,28 @@ function createBaseReleaseReply() {
   };
 }
 var ReleaseReply = {
-  encode(message, writer = Writer.create()) {
-    writer.uint32(10).fork();
-    for (const v of message.epochs) {
-      writer.uint64(v);
+  encode(message, writer = new Writer()) {
+    if (message.epochs.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.epochs) {
+        writer.uint64(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
-    writer.uint32(18).fork();
-    for (const v of message.lsns) {
-      writer.uint64(v);
+    if (message.lsns.length !== 0) {
+      writer.uint32(18).fork();
+      for (const v of message.lsns) {
+        writer.uint64(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
-    writer.uint32(26).fork();
-    for (const v of message.offsetsMs) {
-      writer.double(v);
+    if (message.offsetsMs.length !== 0) {
+      writer.uint32(26).fork();
+      for (const v of message.offsetsMs) {
+        writer.double(v);
+      }
+      writer.ldelim();
     }
-    writer.ldelim();
     if (message.wallMs !== void 0) {
       writer.uint32(33).double(message.wallMs);
     }
@@ -13248,13 +13998,13 @@ var ReleaseReply = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseReleaseReply();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag === 8) {
             reader.countElement();
             message.epochs.push(reader.uint64());
@@ -13270,7 +14020,8 @@ var ReleaseReply = {
             continue;
           }
           break;
-        case 2:
+        }
+        case 2: {
           if (tag === 16) {
             reader.countElement();
             message.lsns.push(reader.uint64());
@@ -13286,7 +14037,8 @@ var ReleaseReply = {
             continue;
           }
           break;
-        case 3:
+        }
+        case 3: {
           if (tag === 25) {
             reader.countElement();
             message.offsetsMs.push(reader.double());
@@ -13302,19 +14054,22 @@ var ReleaseReply = {
             continue;
           }
           break;
-        case 4:
+        }
+        case 4: {
           if (tag !== 33) {
             break;
           }
           message.wallMs = reader.double();
           continue;
-        case 5:
+        }
+        case 5: {
           if (tag !== 42) {
             break;
           }
           reader.countElement();
           message.slots.push(SlotCut.decode(reader, reader.uint32()));
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -14022,7 +14777,7 @@ function createBaseAny() {
   };
 }
 var Any = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.typeUrl !== "") {
       writer.uint32(10).string(message.typeUrl);
     }
@@ -14032,24 +14787,26 @@ var Any = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseAny();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 10) {
             break;
           }
           message.typeUrl = reader.string();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.value = reader.bytes();
           continue;
+        }
       }
       reader.skip(tag);
     }
@@ -14067,7 +14824,7 @@ function createBaseStatus() {
   };
 }
 var Status = {
-  encode(message, writer = Writer.create()) {
+  encode(message, writer = new Writer()) {
     if (message.code !== 0) {
       writer.uint32(8).int32(message.code);
     }
@@ -14080,31 +14837,34 @@ var Status = {
     return writer;
   },
   decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const reader = input instanceof Reader ? input : new Reader(input);
+    const end2 = length === void 0 ? reader.len : reader.pos + length;
     const message = into ?? createBaseStatus();
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
-        case 1:
+        case 1: {
           if (tag !== 8) {
             break;
           }
           message.code = reader.int32();
           continue;
-        case 2:
+        }
+        case 2: {
           if (tag !== 18) {
             break;
           }
           message.message = reader.string();
           continue;
-        case 3:
+        }
+        case 3: {
           if (tag !== 26) {
             break;
           }
           reader.countElement();
           message.details.push(Any.decode(reader, reader.uint32()));
           continue;
+        }
       }
       reader.skip(tag);
     }
