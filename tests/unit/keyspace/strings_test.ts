@@ -7,6 +7,7 @@ import {
   ranksIn,
   REGISTERS,
 } from "../../../core/keyspace/redis/strings/sketch.ts";
+import { AT_ONCE_BYTES_MAX } from "../../../core/keyspace/redis/strings/value.ts";
 import { MemoryKeyspace } from "./memory.ts";
 
 Deno.test("strings: LCS of long values is refused before its table is allocated", () => {
@@ -138,5 +139,16 @@ Deno.test("BITCOUNT counts every bit of any range, whatever its alignment", () =
       const ones = bits.slice(from, to + 1).replaceAll("0", "").length;
       assertEquals(redis.call("bitcount", "k", from, to, "bit"), ones, `${from} to ${to}`);
     }
+  }
+});
+
+Deno.test("strings: a SET that takes steps replies and notifies as a short one does", () => {
+  for (const length of [1, 3 * AT_ONCE_BYTES_MAX]) {
+    const redis = new MemoryKeyspace();
+    redis.call("set k old");
+    redis.notifications.length = 0;
+    assertEquals(redis.call("set", "k", "x".repeat(length), "get", "px", 1500), "old");
+    assertEquals(redis.notifications, ["o overwritten 0 k", "$ set 0 k", "g expire 0 k"]);
+    assertEquals([redis.call("strlen k"), redis.call("pttl k")], [length, 1500]);
   }
 });
