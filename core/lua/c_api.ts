@@ -11,8 +11,8 @@ export interface CApi {
   readonly emscripten_stack_init: Call<[]>;
   readonly emscripten_stack_get_base: Call<[], number>;
   readonly emscripten_stack_get_end: Call<[], number>;
-  readonly stackSave: Call<[], number>;
-  readonly stackRestore: Call<[pointer: number]>;
+  readonly emscripten_stack_get_current: Call<[], number>;
+  readonly _emscripten_stack_restore: Call<[pointer: number]>;
   readonly setThrew: Call<[threw: number, value: number]>;
   readonly malloc: Call<[bytes: number], number>;
   readonly free: Call<[pointer: number]>;

@@ -18,10 +18,10 @@ const PATCHES: readonly Patch[] = [
     // `luaS_newlstr` skips `length >> 5` bytes after each one that it hashes. Long strings that differ in a few places,
     // such as the jobs of a queue, then share one chain of the string table. Now it skips `length & 0`.
     name: "hash all bytes of a string",
-    // local.get 2; i32.const 5; i32.shr_u; local.tee 5; i32.gt_u
-    find: "2002 4105 76 2205 4b",
-    // local.get 2; i32.const 0; i32.and; local.tee 5; i32.gt_u
-    replace: "2002 4100 71 2205 4b",
+    // local.get 2; i32.const 5; i32.shr_u; local.tee 4; i32.const -1; i32.xor
+    find: "2002 4105 76 2204 417f 73",
+    // local.get 2; i32.const 0; i32.and; local.tee 4; i32.const -1; i32.xor
+    replace: "2002 4100 71 2204 417f 73",
   },
   {
     // `luaD_precall` makes room for `maxstacksize` values, but a function with `...` also gets a copy of its

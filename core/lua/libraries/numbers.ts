@@ -64,6 +64,7 @@ function toPosition(value: number): number {
 /** The standard functions that take integers, by library, each with the step that narrows its arguments to 32 bits. */
 const NARROWED: Readonly<Record<string, Record<string, (lua: Lua) => void>>> = {
   _G: {
+    collectgarbage: (lua) => narrow(lua, 2, 2),
     error: (lua) => narrow(lua, 2, 2),
     select: (lua) => narrow(lua, 1, 1),
     unpack: (lua) => narrow(lua, 2, 3),
@@ -116,7 +117,10 @@ function format(lua: Lua, original: () => number): number {
   const rewritten = text.replace(
     CONVERSION,
     (whole, flags: string, width: string, precision, kind: string) => {
-      if (kind === "%" || ++index > top || RADIXES[kind] === undefined) return whole;
+      if (kind === "%" || ++index > top) return whole;
+      // A cast to `int` that overflows gives the character 0 on x86-64, and saturates in WebAssembly.
+      if (kind === "c") narrow(lua, index, index, () => 0);
+      if (RADIXES[kind] === undefined) return whole;
       const value = lua.checkNumber(index);
       if (value >= 0 && value <= INT32_MAX) return whole;
       lua.charge(1);

@@ -6,8 +6,8 @@ const OF_LUA = mutantsOf("core/lua", { test: "tests/unit/lua/patches_test.ts" },
   [
     "Lua hashes only some bytes of a long string",
     "patches.ts",
-    '"2002 4100 71 2205 4b"',
-    '"2002 4105 76 2205 4b"',
+    '"2002 4100 71 2204 417f 73"',
+    '"2002 4105 76 2204 417f 73"',
     "similar strings cost quadratic time",
   ],
   [
@@ -18,6 +18,20 @@ const OF_LUA = mutantsOf("core/lua", { test: "tests/unit/lua/patches_test.ts" },
     "its parameters overwrite the heap",
   ],
 ]);
+
+const OF_METERING = mutantsOf(
+  "core/lua",
+  { test: "tests/unit/lua/guards_test.ts", filter: "copies memory" },
+  [
+    [
+      "Lua copies memory for nothing",
+      "metering.ts",
+      "insert(start, bulk);",
+      "insert(start, step);",
+      "a script works for longer than its fuel allows",
+    ],
+  ],
+);
 
 const OF_ALGEBRA = mutantsOf("core/keyspace", {
   test: "tests/unit/keyspace/bulk_test.ts",
@@ -101,6 +115,7 @@ const OF_FINISHED_RUNS = mutantsOf("core/txn", {
 
 export const BULK_MUTANTS: readonly Mutant[] = [
   ...OF_LUA,
+  ...OF_METERING,
   ...OF_ALGEBRA,
   ...OF_CHANGES,
   ...OF_SCRATCH,

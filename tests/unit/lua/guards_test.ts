@@ -6,6 +6,7 @@ import { Abort, Refusal } from "../../../core/keyspace/context.ts";
 import { ScriptMissing } from "../../../core/keyspace/redis/command.ts";
 import { CACHE_BYTES_MAX, resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { finished } from "../../../core/keyspace/steps.ts";
+import type { CApi } from "../../../core/lua/c_api.ts";
 import { Engine, type Host } from "../../../core/lua/engine.ts";
 import { LuaLimitError, SCRATCH_BYTES } from "../../../core/lua/machine.ts";
 import { sha1Hex } from "../../../core/platform/sha1.ts";
@@ -79,6 +80,27 @@ Deno.test("lua: work inside the libraries counts", async () => {
       "struct.size(('i'):rep(1000):rep(100))",
     ]
   ) assertRefused(redis, script, "takes too long");
+});
+
+Deno.test("lua: one instruction that copies memory costs fuel for its bytes", async () => {
+  const engine = await Engine.load(() => {});
+  const bytes = 8 << 20;
+  let spent = 0;
+  engine.run(engine.base, { spend: (fuel) => spent += fuel }, ({ machine }) => {
+    const c = machine.c as CApi & { realloc(pointer: number, bytes: number): number };
+    const block = c.malloc(bytes);
+    // The block cannot grow in place.
+    c.malloc(bytes);
+    assert(c.realloc(block, 2 * bytes) !== block);
+  });
+  assert(spent > bytes / 2048 && spent < bytes / 1024, `the copy has cost ${spent} fuel`);
+});
+
+Deno.test("lua: numbers beyond an int are cast as on x86-64", async () => {
+  const redis = await keyspace();
+  assertEquals(redis.call("eval", "return ('%c|%c|%c'):format(2^31, 65, 2^40)", 0), "|A|");
+  const pause = "collectgarbage('setpause', 2^32 + 150); return collectgarbage('setpause', 200)";
+  assertEquals(redis.call("eval", pause, 0), 150);
 });
 
 Deno.test("lua: memory is limited, and pcall does not catch that", async () => {
