@@ -19,7 +19,11 @@ const PLAIN_COPIES =
   "glibc.cpu.x86_rep_movsb_threshold=1000000000:glibc.cpu.x86_rep_stosb_threshold=1000000000";
 /** With these, V8 compiles the same code in each run, and lists it in a file. */
 const REPEATABLE_V8 = [
-  "--single-threaded",
+  // Under --single-threaded, which would imply these four, Lua's WebAssembly never finishes compiling.
+  "--single-threaded-gc",
+  "--no-concurrent-recompilation",
+  "--no-concurrent-sparkplug",
+  "--no-concurrent-osr",
   "--random-seed=1",
   "--hash-seed=1",
   "--min-semi-space-size=32",
