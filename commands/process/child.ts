@@ -53,8 +53,6 @@ export class Supervisor implements Disposable {
   async run([program, ...args]: readonly string[], options: ChildOptions): Promise<number> {
     const { env, input, kill, awaitsGroup } = options;
     const stdin = input === undefined ? "inherit" : "piped";
-    // It starts first, so that the command is never without it for long.
-    await using watchdog = new Watchdog();
     using _ = kill && this.#refuseSuspension();
     let child: Deno.ChildProcess;
     try {
@@ -69,8 +67,8 @@ export class Supervisor implements Disposable {
       this.io.err(`kv: cannot run "${excerpt(program!)}": ${isMissing ? "not found" : messageOf(error)}`);
       return isMissing ? NOT_FOUND : NOT_EXECUTABLE;
     }
+    await using _watchdog = new Watchdog(child.pid);
     this.#group = child.pid;
-    watchdog.guard(child.pid);
     const cancel = onAbort(kill, () => this.#send("SIGKILL"));
     // The command need not read its input.
     if (input !== undefined) void ReadableStream.from([input]).pipeTo(child.stdin).catch(() => {});
@@ -116,20 +114,18 @@ function usersVariables(): Record<string, string> {
 
 /** A process that kills a group if this process dies, which closes its input. A system without `/bin/sh` has none. */
 class Watchdog implements AsyncDisposable {
-  readonly #process = quietly(() => {
-    const args = ["-c", 'read -r group || exit; read -r line; kill -s KILL -- "-$group"'];
-    const streams = { stdin: "piped", stdout: "null", stderr: "null" } as const;
-    return new Deno.Command("/bin/sh", { args, ...streams, detached: true }).spawn();
-  });
-  readonly #input = this.#process?.stdin.getWriter();
+  readonly #process: Deno.ChildProcess | undefined;
 
-  guard(group: number): void {
-    this.#input?.write(new TextEncoder().encode(`${group}\n`)).catch(() => {});
+  /** The group is an argument. A write to the input would wait for the event loop, and this process may die before. */
+  constructor(group: number) {
+    const args = ["-c", `read -r line; kill -s KILL -- -${group}`];
+    const streams = { stdin: "piped", stdout: "null", stderr: "null" } as const;
+    this.#process = quietly(() => new Deno.Command("/bin/sh", { args, ...streams, detached: true }).spawn());
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     quietly(() => this.#process?.kill("SIGKILL"));
     await this.#process?.status;
-    await this.#input?.close().catch(() => {});
+    await this.#process?.stdin.close().catch(() => {});
   }
 }

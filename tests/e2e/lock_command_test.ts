@@ -24,10 +24,9 @@ Deno.test("the command of kv lock does not go on without it", async (t) => {
     // The pipe ends only when the command's child, which holds it open, has died.
     const pipe = `${directory.path}/pipe`;
     await new Deno.Command("mkfifo", { args: [pipe] }).output();
-    await using kv = locked("b", 'sleep 9999 > "$0" & wait', pipe);
+    await using kv = locked("b", 'sleep 9999 > "$0" & kill -s TSTP $PPID; wait', pipe);
     using reader = await Deno.open(pipe);
-    // kv handles a signal only after it has started the command and told its watchdog.
-    Deno.kill(kv.pid, "SIGTSTP");
+    // kv handles a signal only after it has started the command and its watchdog.
     await kv.errorLine(/cannot be suspended/);
     Deno.kill(kv.pid, "SIGKILL");
     assertEquals(await reader.read(new Uint8Array(1)), null);
