@@ -70,4 +70,4 @@ export class Allowance {
 }
 
 const NO_ROOM = `${OUT_OF_MEMORY}: the command needs more than is free of the node's memory budget; ` +
-  "split it into smaller ones, or add memory (memoryBytesMax)";
+  "split it into smaller ones, delete keys, or add memory (memoryBytesMax)";
