@@ -280,12 +280,13 @@ export function withWantedDatabases({ ring, registered }: View): RingChange | un
 
 /**
  * Returns the highest ring level that all members support, or 0 while any is not registered at the coordinator.
- * `newest` has each node's latest registration, by node ID.
+ * `newest` has each node's latest registration, by node ID. It counts only once the ring lists that process: it may be a
+ * clone, beside an older original that still runs.
  */
 function commonLevel(ring: Ring, newest: ReadonlyMap<string, Registered>): number {
   const levels = membersOf(ring).map(({ ref }) => {
     const found = newest.get(ref.id);
-    return found === undefined ? 0 : found.level ?? 1;
+    return found !== undefined && sameRef(found.ref, ref) ? found.level ?? 1 : 0;
   });
   return Math.min(...levels);
 }

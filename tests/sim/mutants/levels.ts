@@ -12,6 +12,13 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
       "an older member acknowledges records that it cannot apply",
     ],
   ]),
+  ...mutantsOf("core", { test: "tests/unit/master/members_test.ts", filter: "does not speak for" }, [[
+    "levels: a clone's level counts for its original",
+    "master/members.ts",
+    "found !== undefined && sameRef(found.ref, ref)",
+    "found !== undefined",
+    "an older member acknowledges records that it cannot apply",
+  ]]),
   ...mutantsOf("core", { test: "tests/e2e/released_servers_test.ts", filter: "a start that is refused" }, [[
     "levels: a server raises the level before its start can be refused",
     "server/server.ts",

@@ -411,6 +411,17 @@ Deno.test("level: a node below the ring's level is refused, whether it is new or
   }
 });
 
+Deno.test("level: a newer process does not speak for the one that the ring lists, which may still run", () => {
+  const { view } = cluster(["a", "b"], []);
+  const ring = { ...view.ring, level: 1 };
+  const [a, b] = view.registered;
+  const clone = { ...b!, ref: { ...b!.ref, incarnation: b!.ref.incarnation + 1 }, level: 2 };
+  const registered = [{ ...a!, level: 2 }, { ...b!, level: 1 }, clone];
+  assertEquals(withLevel({ ...view, ring, registered }, 2), undefined);
+  const nodes = ring.nodes.map((node) => node.ref.id === clone.ref.id ? { ...node, ref: clone.ref } : node);
+  assertEquals(withLevel({ ...view, ring: { ...ring, nodes }, registered }, 2)?.level, 2);
+});
+
 Deno.test("level: rises when all members support a higher one, but not while one is absent", () => {
   const world = cluster(["a", "b"], ["s"]);
   const levels = new Map([["a", 3], ["b", 2], ["s", 3]]);
