@@ -169,11 +169,14 @@ export class Invariants {
     return isr.some(({ id }) => id !== without && this.#copies[slot]!.has(id) && !this.isDamaged(slot, id));
   }
 
-  /** Whether a node other than `without` has all acknowledged records of the slot on its disk, in sync or not. */
+  /**
+   * Whether a node other than `without` has all writes that were acknowledged to their writers, in sync or not. Readers
+   * may have seen more: a last replica that takes over must take the writes that were in flight for committed.
+   */
   survives(slot: number, without: string): boolean {
-    const { acknowledged } = this.truth(slot);
+    const { written } = this.truth(slot);
     return this.#copies[slot]!.values().some(({ nodeId, unusable, durableLsn }) =>
-      nodeId !== without && !unusable && durableLsn >= acknowledged
+      nodeId !== without && !unusable && durableLsn >= written
     );
   }
 
@@ -187,6 +190,7 @@ export class Invariants {
       ? `was acknowledged, but owners have committed through ${truth.committed} only`
       : undefined;
     if (problem !== undefined) this.#violated(slot, `lsn ${lsn} ${problem}`);
+    if (written) truth.written = Math.max(truth.written, lsn);
     if (lsn <= truth.acknowledged) return;
     truth.acknowledged = lsn;
     this.#checkMembers(slot);

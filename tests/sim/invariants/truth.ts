@@ -39,6 +39,8 @@ export class SlotTruth {
   lineage = 0;
   /** The highest LSN that a client has received. It must never be lost. */
   acknowledged = 0;
+  /** The highest LSN that a client has received as the result of its own write. */
+  written = 0;
   /** The highest LSN that an owner committed. */
   committed = 0;
   /** By place of the LSN: the epoch of the committed record; undefined where the checker could not read it. */
@@ -65,7 +67,7 @@ export class SlotTruth {
   forced(lineage: number): string | undefined {
     const { committed } = this;
     this.lineage = lineage;
-    this.acknowledged = this.committed = 0;
+    this.acknowledged = this.written = this.committed = 0;
     this.epochs.length = this.digests.length = 0;
     this.thin.clear();
     this.#writes.clear();
