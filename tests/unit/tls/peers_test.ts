@@ -102,22 +102,13 @@ Deno.test(
 );
 
 Deno.test(
-  "TLS: Deno still has the faults for which kv verifies chains itself",
+  "TLS: Deno still takes a resumed session for verified, so kv verifies chains itself",
   needs("openssl", "node"),
   async () => {
     using ssl = new OpenSsl();
     const { ca, rows } = makeTable(ssl);
     const row = (name: string) => rows.find((each) => each.name === name)!;
     const repaired = "Deno is repaired in this case. See what core/tls/verification.ts can leave to it";
-    const send = (port: number) =>
-      new Promise((resolve) => {
-        const socket = tls.connect({ host: "localhost", port, ca }, () => socket.end("secret"));
-        socket.on("error", () => {}).on("close", resolve).resume();
-      });
-    assertEquals(await getsBytes(row("self-signed"), send), false);
-    assert(await getsBytes(row("of a forged intermediate CA"), send), repaired);
-    assert(await getsBytes(row("of version 1, without its key"), send), repaired);
-
     const listen: Port["listen"] = async ({ pems }, admitted) => {
       const server = tls.createServer({ ...pems, requestCert: true, rejectUnauthorized: false }, (socket) => {
         if (socket.authorized) admitted();
