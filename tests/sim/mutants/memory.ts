@@ -85,7 +85,7 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
       "keyspace/redis/strings/value.ts",
       ": 7), 2 * length",
       ": 7)",
-      "one GET takes 800 MiB",
+      "one SORT takes 400 MiB",
     ],
   ]),
   ...mutantsOf("core", { test: "tests/e2e/container_test.ts" }, [
