@@ -4,7 +4,7 @@ import { mayWrite } from "../keyspace/redis/command.ts";
 import type { ForwardReason } from "../keyspace/redis/direct_path.ts";
 import type { CommandError } from "../keyspace/protocol/reply.ts";
 import { commandNamed } from "../keyspace/redis/table.ts";
-import { declaredKeys, isLargeRequest, keysOfCall, wordsOf } from "../keyspace/redis/unit.ts";
+import { declaredKeys, isLongRequest, keysOfCall, wordsOf } from "../keyspace/redis/unit.ts";
 import { keyOfName, type RowName, rowName } from "../keyspace/rows.ts";
 import type { BlockedOn, Completion, RedisUnit } from "../../proto/gen/kv/v1/redis.ts";
 import { assert } from "../platform/assert.ts";
@@ -181,11 +181,11 @@ export class PendingUnit {
     for (const { key } of watched) bytes += key.length + 4 * FIELD_BYTES;
     if (content.replay !== undefined) bytes += JSON.stringify(content.replay).length;
     const first = multi ? undefined : commandNamed(calls[0]?.[0]);
-    const isLarge = isLargeRequest(bytes, wordsOf(content));
+    const isHuge = isLongRequest(bytes, wordsOf(content));
     // A replay of another Redis has no rivals for its keys, and gains nothing by waiting in the owner's queue.
     const isLongMulti = calls.length > SHORT_MULTI_COMMANDS_MAX && content.replay === undefined;
-    this.isLong = this.goesAlone = isLarge || isLongMulti;
-    if (isLarge && first?.blocking === undefined) {
+    this.isLong = this.goesAlone = isHuge || isLongMulti;
+    if (isHuge && first?.blocking === undefined) {
       this.#keys = calls.slice(0, ROUTING_KEYS).flatMap((args) => keysOfCall(args).slice(0, ROUTING_KEYS))
         .map((key) => rowName(content.db, key));
     }
@@ -193,7 +193,7 @@ export class PendingUnit {
     // A bundle has only one attempt, so no owner should look for a better slot.
     this.stay = split !== undefined;
     this.#bytes = bytes;
-    this.hasUnknownKeys = readsByPattern || isScripted || isLarge;
+    this.hasUnknownKeys = readsByPattern || isScripted || isHuge;
     this.writes = writes;
     this.isScripted = isScripted;
     this.signals = writes && (multi || !first?.onlyStores);

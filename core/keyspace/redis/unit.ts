@@ -16,7 +16,7 @@ import { Reader, Writer } from "../../../proto/wire.ts";
 export const REQUEST_BYTES_MAX = (3 << 20) + (512 << 10);
 /** The largest unit that is sent in parts: 1 GiB, and its framing. */
 export const UPLOAD_BYTES_MAX = (1 << 30) + (64 << 20);
-/** The largest request that a node decodes on its event loop. A larger one goes to a worker. */
+/** The largest request that may be a short unit. See {@link isLongRequest}. */
 export const ORDINARY_BYTES_MAX = 32 << 20;
 export const ORDINARY_WORDS_MAX = 50_000;
 /** The most units in a batch. */
@@ -81,8 +81,8 @@ export function protocolOf({ protocol }: RedisUnit): Protocol {
   return protocol === 3 ? 3 : 2;
 }
 
-/** Whether the unit goes to a worker without being decoded. */
-export function isLargeRequest(bytes: number, words: number): boolean {
+/** Whether the unit is long by its size alone. Its front end then does not look at all its keys. */
+export function isLongRequest(bytes: number, words: number): boolean {
   return bytes > (words > ORDINARY_WORDS_MAX ? REQUEST_BYTES_MAX : ORDINARY_BYTES_MAX);
 }
 

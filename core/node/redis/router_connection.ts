@@ -96,6 +96,7 @@ export interface ConnectionParts extends TrackingParts {
   readonly channels: Channels;
   readonly waits: Pick<KeyWaits, "add">;
   readonly uploadTotals: UploadTotals;
+  readonly largeRows: number;
   readonly clients: NamedClients;
   readonly history: Pick<MessageHistory, "places" | "after">;
 }
@@ -137,7 +138,7 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
     super();
     this.#unsent = new SendBuffer(outgoing, parts.clock, () => this.#advance());
     this.#tracked = new TrackedKeys(parts, caller, this.#unsent);
-    this.#uploads = new Uploads(parts.uploadTotals, parts.runningTimes);
+    this.#uploads = new Uploads(parts);
     this.#placeholders = new Placeholders(parts.transactions, caller);
     this.#audience = new Audience(
       caller,

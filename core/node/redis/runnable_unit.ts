@@ -48,8 +48,13 @@ export class RunnableRedisUnit implements RunnableUnit {
    * Validates the unit. Throws KvError `invalid` if it is malformed.
    *
    * @param times where its running times are counted, if anywhere
+   * @param upload its encoding, if it has come in parts. Encoding so much again would hold up all clients
    */
-  constructor(protected readonly unit: RedisUnit, private readonly times?: RunningTimes) {
+  constructor(
+    protected readonly unit: RedisUnit,
+    private readonly times?: RunningTimes,
+    private readonly upload?: readonly Uint8Array[],
+  ) {
     const { db, protocol, multi, watched, calls } = unit;
     checkDatabase(db);
     for (const each of watched) checkDatabase(each.db);
@@ -80,7 +85,7 @@ export class RunnableRedisUnit implements RunnableUnit {
   }
 
   encoded(): readonly Uint8Array[] {
-    return [RedisUnit.encode(this.unit).finish()];
+    return this.upload ?? [RedisUnit.encode(this.unit).finish()];
   }
 
   run(context: Context, caller: Caller, sink?: ResultSink): Uint8Array | Steps<Uint8Array> {

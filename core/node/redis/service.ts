@@ -23,6 +23,7 @@ import type { TrackedKeys } from "./tracked_keys.ts";
 import { Surveys } from "./surveys.ts";
 
 interface ServiceParts extends Pick<World, "memoryGuard">, KeyLayout {
+  readonly largeRows: number;
   readonly nodeId: string;
   readonly clock: Clock;
   readonly engine: Engine;
@@ -59,7 +60,7 @@ export class RedisService {
       validator,
       runningTimes: this.runningTimes,
       surveys: new Surveys(this.parts.clock),
-      uploadTotals: { ordinary: 0, large: 0 },
+      uploadTotals: { ordinary: 0, long: 0 },
       channels: this.#channels,
       waits: this.#waits,
       tracking: this.#tracking,

@@ -35,6 +35,15 @@ export function finishedBytesMax(setting: Setting): number {
   return 1024 * finishedRowsMax(setting);
 }
 
+/**
+ * The most words of a long request that a node decodes on its event loop: by default 1,048,576. Its bytes are limited by
+ * {@link finishedBytesMax}. V8 joins the pieces of a long word in one step, which must end well within a lease, and so
+ * must a look at all words.
+ */
+export function decodedWordsMax(setting: Setting): number {
+  return 4 * finishedRowsMax(setting);
+}
+
 /** Whether a run may go on to be staged with this much, although no record holds it. */
 export function isStageable(setting: Setting, rows: number, bytes: number): boolean {
   return rows <= finishedRowsMax(setting) && bytes <= finishedBytesMax(setting);

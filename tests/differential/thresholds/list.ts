@@ -138,7 +138,7 @@ export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, n
       PUSHED_STEP_ELEMENTS: lists.PUSHED_STEP.elements, // A push takes steps.
       SHORT_MULTI_COMMANDS_MAX: pendingUnit.SHORT_MULTI_COMMANDS_MAX, // A MULTI is long from the start.
       TURN_COMMANDS: unit.TURN_COMMANDS, // A MULTI's replies are decoded in steps.
-      ORDINARY_WORDS_MAX: unit.ORDINARY_WORDS_MAX, // An upload is decoded by a worker.
+      ORDINARY_WORDS_MAX: unit.ORDINARY_WORDS_MAX, // An upload is long from the start.
       LOOKAHEAD_MAX: scan.LOOKAHEAD_MAX, // A scan looks no further ahead.
     },
     keys: {
@@ -155,7 +155,7 @@ export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, n
       IN_FLIGHT_BYTES_MAX: inFlight.IN_FLIGHT_BYTES_MAX, // A pipeline waits for its replies.
       READ_AHEAD_BYTES: readAhead.READ_AHEAD_BYTES, // Its connection stops reading.
       REQUEST_BYTES_MAX: unit.REQUEST_BYTES_MAX, // It is uploaded in parts.
-      ORDINARY_BYTES_MAX: unit.ORDINARY_BYTES_MAX, // It is decoded by a worker.
+      ORDINARY_BYTES_MAX: unit.ORDINARY_BYTES_MAX, // It is long from the start.
     },
     replyBytes: {
       SMALL_REPLY_BYTES: runMemory.SMALL_REPLY_BYTES, // It needs room in the memory budget.
@@ -279,6 +279,12 @@ export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, n
     },
   },
   lowered: {
+    elements: {
+      decodedWordsMax: largeSizes.decodedWordsMax(LOWERED), // A worker decodes the request.
+    },
+    requestBytes: {
+      decodedBytesMax: largeSizes.finishedBytesMax(LOWERED), // A worker decodes it.
+    },
     replyBytes: {
       slicedReplyBytesMax: largeSizes.finishedBytesMax(LOWERED), // The unit goes to a worker.
     },

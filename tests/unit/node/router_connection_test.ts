@@ -86,7 +86,8 @@ function open(caller: Caller = MEMBER) {
     runningTimes: new RunningTimes(clock),
     metrics: { addRedis: () => {} },
     channels,
-    uploadTotals: { ordinary: 0, large: 0 },
+    uploadTotals: { ordinary: 0, long: 0 },
+    largeRows: 16_384,
     clients: new NamedClients(),
     history: { places: () => [], after: () => ({ epoch: 1, messages: [] }) },
     waits: {
