@@ -52,10 +52,12 @@ export class Collector {
   #isStopped = false;
   readonly #trouble: Trouble;
 
+  /** @param isSpared whether a garbage row lists pages that a running unit may yet link to their key */
   constructor(
     private readonly engine: Engine,
     private readonly ownership: Pick<Ownership, "owners">,
     private readonly clock: Clock,
+    private readonly isSpared: (name: string) => boolean,
   ) {
     this.#trouble = new Trouble(engine.options, "cleanup");
   }
@@ -127,7 +129,7 @@ export class Collector {
 
   /**
    * Returns the effects of one log record that deletes pages of deleted collections. Returns undefined if locked data
-   * files allow none, or if uncommitted records already delete the rows that list those pages.
+   * files allow none, or if the rows that list those pages are spared, or already deleted by uncommitted records.
    */
   #effects({ slot, appender }: SlotOwner, pagesMax: number): Effect[] | undefined {
     const isFree = (name: string) => isFileFree(this.engine, name, "write");
@@ -144,6 +146,7 @@ export class Collector {
     );
     const effects: Effect[] = [];
     for (const { key: name } of rows) {
+      if (this.isSpared(name)) continue;
       if (!isFree(name)) return effects.length === 0 ? undefined : effects;
       const value = appender.row(Space.Garbage, name).row?.value;
       if (value === undefined) continue;

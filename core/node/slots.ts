@@ -105,7 +105,8 @@ export class NodeSlots {
     const owners = { ...common, maxmemoryShare, recent, uncommitted, began: onBegan, committed, confirm };
     const ownership = this.ownership = new Ownership(owners);
     engine.onDurable(() => engine.memory.observe());
-    this.#collector = new Collector(engine, ownership, world.clock);
+    const isSpared = (name: string) => this.transactions.sparedGarbage.has(name);
+    this.#collector = new Collector(engine, ownership, world.clock, isSpared);
     this.#sweeper = new Sweeper(engine, ownership, world.clock, config);
     const grown = () => this.eviction.consider();
     const isApproximate = config.searchApproximate === "yes";

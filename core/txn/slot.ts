@@ -45,6 +45,8 @@ export interface NodeParts extends Pick<World, "clock" | "random" | "log" | "mem
     "msn" | "hash" | "keyBytesMax" | "valueBytesMax" | "pieceBytes" | "largeRows" | "reserveBytes"
   >;
   readonly largeQueue: LargeQueue;
+  /** The garbage rows that list the new pages of large units which may yet commit. The collector leaves them alone. */
+  readonly sparedGarbage: Set<string>;
   readonly ages: Ages;
   readonly microseconds: Microseconds;
   /**

@@ -71,6 +71,7 @@ interface TransactionsParts extends
 export class Transactions {
   subscribers = NO_SUBSCRIBERS;
   readonly expired: NodeParts["expired"] = { fields: 0 };
+  readonly sparedGarbage: NodeParts["sparedGarbage"] = new Set();
   readonly #node: NodeParts;
   readonly #channel: SlotChannel;
   /**
@@ -105,6 +106,7 @@ export class Transactions {
     this.#node = {
       ...parts,
       largeQueue: new LargeQueue(),
+      sparedGarbage: this.sparedGarbage,
       ages,
       microseconds: new Microseconds(),
       expired: this.expired,

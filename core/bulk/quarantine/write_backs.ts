@@ -39,6 +39,8 @@ interface Change {
   readonly position: Mark | undefined;
   readonly row: ForeignRow;
   readonly wasRefused: boolean;
+  /** The replica with the commit, if that is one of the row's own slot. A large unit's new pages are stored there. */
+  readonly host?: QuarantineFile | undefined;
 }
 
 export function writeBacksIn(files: readonly QuarantineFile[]): WriteBack[] {
@@ -70,7 +72,9 @@ function* stagedIn(file: QuarantineFile): Generator<Change> {
   for (const [holder, keys] of Map.groupBy(staged.keys(), holderOfStaged)) {
     for (const { key, position } of committedPartsAmong(keys)) {
       const { rows } = Outbox.decode(known(staged.get(key), "a listed part"));
-      for (const row of rows) yield { holder, position, row, wasRefused: false };
+      for (const row of rows) {
+        yield { holder, position, row, wasRefused: false, host: row.slot === file.slot ? file : undefined };
+      }
     }
   }
 }
@@ -85,9 +89,11 @@ function apply(changes: readonly Change[], replica: QuarantineFile | undefined):
   );
   const mayBeMissing = ({ position, wasRefused }: Change) => wasRefused || position?.epoch !== through?.epoch;
   const rows = new Map(fresh.map(({ row }) => [readBinary(row.name), row]));
+  const host = fresh.findLast((change) => change.host !== undefined)?.host;
   const page = (name: string) => {
     const changed = rows.get(rowName(Space.Pages, name));
-    return changed === undefined ? replica?.rowsIn(Space.Pages).get(name) : changed.value;
+    if (changed !== undefined) return changed.value;
+    return replica?.rowsIn(Space.Pages).get(name) ?? host?.rowsIn(Space.Pages).get(name);
   };
   // They count as the replica's next record. Without a replica, any value that the cluster has may be newer.
   const { lastEpoch = 0, lastLsn = 0, sharedLsn = 0 } = replica ?? {};

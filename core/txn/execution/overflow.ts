@@ -146,7 +146,7 @@ function inGroups(effects: readonly Effect[], groupBytes: number): Effect[][] {
  * leaking if the record that links them to their key is lost. Their keys end in `+`, to differ from those that the run
  * itself writes in that space.
  */
-function intentsFor(pages: readonly Effect[]): Effect[] {
+export function intentsFor(pages: readonly Effect[]): Effect[] {
   return [...Map.groupBy(pages, ({ key }) => key.slice(0, ID_BYTES))].map(([id, ofId]) => {
     const subtrees = ofId.map(({ key }) => ({
       height: OPAQUE,

@@ -15,6 +15,10 @@ export class NewIds {
   /** The ID that was noted or found last. The pages of one ID come together, and then need no lookup. */
   #last: string | undefined;
 
+  get isEmpty(): boolean {
+    return this.#ids.size === 0;
+  }
+
   /** Notes that the run has drawn the ID in this page's name. */
   note(page: string): void {
     if (!this.has(page)) this.#ids.add(this.#last = page.slice(0, ID_BYTES));
@@ -27,6 +31,11 @@ export class NewIds {
     if (!this.#ids.has(id)) return false;
     this.#last = id;
     return true;
+  }
+
+  /** Whether the effect stores a new page, to which no already stored row refers. */
+  isUnlinked({ space, key, row }: Effect<Value>): boolean {
+    return space === Space.Pages && row !== undefined && this.has(key);
   }
 
   /**

@@ -19,6 +19,14 @@ import { finishedRowsMax } from "../execution/thresholds.ts";
 /** Staging copies the reply once. */
 const COPIES_OF_REPLY = 2;
 
+interface Made {
+  /** The new pages, to which no stored row refers. `effects` has all other effects. */
+  readonly unlinked: readonly Effect<Value>[];
+  readonly effects: readonly Effect<Value>[];
+  readonly growth: number;
+  readonly messages: readonly (Message | KeyEvent)[];
+}
+
 /**
  * The result of a finished run, on its way to being staged. The run has used its keys without grants, so the result is
  * valid only if none has changed by the time that the large unit holds them. The caller must close it.
@@ -83,7 +91,7 @@ export class FinishedRun {
   }
 
   /** Returns what is to be staged and sent, and counts the keys as used. Call it once, if the run is current. */
-  take(): { effects: Effect<Value>[]; growth: number; messages: (Message | KeyEvent)[] } {
+  take(): Made {
     const { rows, messages: sent } = this.run;
     const { engine, owner: { slot } } = this.parts;
     const messages: (Message | KeyEvent)[] = [];
@@ -94,7 +102,11 @@ export class FinishedRun {
     engine.victims.tick();
     rows.touch();
     const { added, removed } = rows.overlay.change;
-    return { effects: inPartOrder(rows.overlay.lastingEffects()), growth: added - removed, messages };
+    const { unlinked = [], other = [] } = Object.groupBy(
+      rows.overlay.lastingEffects(),
+      (effect) => rows.overlay.isUnlinked(effect) ? "unlinked" : "other",
+    );
+    return { unlinked, effects: inPartOrder(other), growth: added - removed, messages };
   }
 
   close(): void {

@@ -91,6 +91,7 @@ export class StagingHolder {
   end(): void {
     this.#state = "ending";
     this.#queries = undefined;
+    this.staged.releasePages();
     this.parts.wake();
   }
 

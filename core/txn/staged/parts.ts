@@ -8,12 +8,17 @@ import { assert, known } from "../../platform/assert.ts";
 import { KvError } from "../../platform/errors.ts";
 import { someKeysOf } from "../delegation/refused.ts";
 import { spaceCode } from "../../platform/spaces.ts";
-import { isFileFree, type SlotParts } from "../slot.ts";
+import { bytesOf, isFileFree, type SlotParts } from "../slot.ts";
+import { intentsFor } from "../execution/overflow.ts";
+import { RECORD_ROWS_MAX } from "../execution/run_size.ts";
+import { encodedPart } from "../worker/parts.ts";
 import { partSizeOf } from "../execution/thresholds.ts";
 import { type Mark, Outbox } from "../../../proto/gen/kv/v1/txn.ts";
 
 /** The most staged rows that one record deletes. */
 const DELETED_MAX = 1024;
+/** The most garbage rows that a commit record deletes. Further new pages are staged like other effects. */
+export const INTENTS_MAX = RECORD_ROWS_MAX / 2;
 /** The most parts that are read to name some keys in a log message about refused parts. */
 const NAMED_PARTS_MAX = 20;
 
@@ -59,6 +64,10 @@ export class Staged {
   pendingBytes = 0;
   /** The error of a record of this holder that has failed to commit, since this field was last cleared. */
   failure: KvError | undefined;
+  /** The size of the pages that the running unit has stored, and that need no delivery. */
+  storedBytes = 0;
+  /** The keys of the garbage rows that list those pages. Each is in `sparedGarbage`. */
+  readonly #intents: string[] = [];
 
   constructor(private readonly parts: SlotParts, readonly holder: number) {}
 
@@ -78,8 +87,40 @@ export class Staged {
     this.track(appender.appendEffects(effectsAt, mayUseReserve), value.length);
   }
 
-  get commitRow(): Effect {
-    return stagedRow(String(this.holder), new Uint8Array(0));
+  /**
+   * Appends new pages of the host as they are, so that they are logged only once. No row leads to them before the
+   * commit. Until then garbage rows list them, which the collector spares while the unit runs.
+   */
+  storePages(pages: readonly Effect[], mayUseReserve: boolean): void {
+    const { owner: { appender, slot }, sparedGarbage } = this.parts;
+    const intents = intentsFor(pages);
+    if (this.#intents.length + intents.length > INTENTS_MAX) {
+      return this.stage(slot, encodedPart(pages, slot), mayUseReserve);
+    }
+    const bytes = pages.reduce((sum, page) => sum + bytesOf(page), 0);
+    this.track(appender.appendEffects(() => [...pages, ...intents], mayUseReserve), bytes);
+    this.storedBytes += bytes;
+    for (const { key } of intents) {
+      this.#intents.push(key);
+      sparedGarbage.add(key);
+    }
+  }
+
+  /** The commit row, and the deletes of the garbage rows that list the stored pages. They must share one record. */
+  get commitEffects(): Effect[] {
+    const deletes = this.#intents.map((key) => ({
+      space: Space.Garbage,
+      key,
+      row: undefined,
+      expired: false,
+    }));
+    return [stagedRow(String(this.holder), new Uint8Array(0)), ...deletes];
+  }
+
+  /** Leaves the stored pages to the collector, unless their commit has been appended. Call it when the unit ends. */
+  releasePages(): void {
+    for (const key of this.#intents.splice(0)) this.parts.sparedGarbage.delete(key);
+    this.storedBytes = 0;
   }
 
   /** Counts a record that has just been appended as pending, until it commits or fails. */

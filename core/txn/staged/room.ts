@@ -32,3 +32,9 @@ export function checkRoom(holder: StagingHolder, slots: Done["slots"]): void {
 export function stagedBytes(slots: Done["slots"]): number {
   return slots.values().reduce((sum, { bytes }) => sum + bytes, 0);
 }
+
+/** Returns what is left to deliver, if the host has stored this many bytes of its effects already. */
+export function withoutStored(slots: Done["slots"], host: number, storedBytes: number): Done["slots"] {
+  const own = slots.get(host);
+  return own === undefined ? slots : new Map(slots).set(host, { ...own, bytes: own.bytes - storedBytes });
+}

@@ -1,6 +1,7 @@
 /** A large unit, from its wait for a worker to its commit record. See README.md. */
 
 import { writeLimitsOf } from "../execution/write_limits.ts";
+import { encodedEffect } from "../../keyspace/drafts.ts";
 import type { Effect } from "../../keyspace/rows.ts";
 import type { Steps } from "../../keyspace/steps.ts";
 import { assert } from "../../platform/assert.ts";
@@ -18,7 +19,7 @@ import { ageOf } from "../pins.ts";
 import type { PlaceWatch } from "../place_watch.ts";
 import { bytesOf, notDone, type SlotParts, STUCK_MS } from "../slot.ts";
 import type { PollOutcome } from "../waiters.ts";
-import { encodedParts } from "../worker/parts.ts";
+import { effectsOfPart, encodedParts, inParts } from "../worker/parts.ts";
 import { countEffective, type Done, type KeyEvent, type Query, type Worker } from "../worker/port.ts";
 import { mayLock } from "../worker/prefixes.ts";
 import { encodeQuestion } from "../worker/queries.ts";
@@ -29,7 +30,7 @@ import { PieceRunner } from "./piece_runner.ts";
 import type { Queries } from "./queries.ts";
 import { DEFERRED_MS } from "./queue.ts";
 import { LargeResult } from "./result.ts";
-import { checkRoom, stagedBytes } from "./room.ts";
+import { checkRoom, stagedBytes, withoutStored } from "./room.ts";
 import { PARTS_IN_FLIGHT, partSizeOf } from "../execution/thresholds.ts";
 import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";
 
@@ -201,11 +202,16 @@ export class StagedRun {
     yield* this.#settled(queries.ask(finished.lock(pending.batch.caller)));
     pending.releasePins();
     if (!(yield* this.#settled(isGrounded)) || !finished.isCurrent) return "needs-worker";
-    const { effects, growth, messages } = finished.take();
-    const bytes = effects.reduce((sum, effect) => sum + bytesOf(effect), 0);
-    const slots = new Map(effects.length === 0 ? [] : [[slot, { bytes, growth }]]);
+    const { unlinked, effects, growth, messages } = finished.take();
+    const bytes = unlinked.concat(effects).reduce((sum, effect) => sum + bytesOf(effect), 0);
+    const slots = new Map(bytes === 0 ? [] : [[slot, { bytes, growth }]]);
+    const size = partSizeOf(this.parts.config);
     checkRoom(holder, slots);
-    for (const part of encodedParts(effects, slot, partSizeOf(this.parts.config))) {
+    for (const pages of inParts(unlinked, bytesOf, size)) {
+      yield* this.#storePages(holder, pages.map(encodedEffect), growsNothing(slots));
+      yield* this.#settled(clock.nextSlice());
+    }
+    for (const part of encodedParts(effects, slot, size)) {
       yield* this.#stage(holder, slot, part, growsNothing(slots));
       yield* this.#settled(clock.nextSlice());
     }
@@ -318,7 +324,9 @@ export class StagedRun {
     checkRoom(holder, done.slots);
     for (let output; (output = yield* this.#settled(this.#worker!.next())) !== undefined;) {
       if (output.kind !== "part") result.add(output);
-      else yield* this.#stage(holder, output.slot, output.bytes, mayUseReserve);
+      else if (output.isUnlinked && output.slot === this.parts.owner.slot) {
+        yield* this.#storePages(holder, effectsOfPart(output.bytes), mayUseReserve);
+      } else yield* this.#stage(holder, output.slot, output.bytes, mayUseReserve);
     }
     assert(result.isComplete, "a worker gives all of the reply");
     this.#giveWorkerBack();
@@ -331,6 +339,11 @@ export class StagedRun {
     holder.staged.stage(slot, part, mayUseReserve);
   }
 
+  *#storePages(holder: StagingHolder, pages: readonly Effect[], mayUseReserve: boolean): Steps<void> {
+    yield* this.#untilStageable(holder);
+    holder.staged.storePages(pages, mayUseReserve);
+  }
+
   /** Stages the reply and commits the unit, once all its effects are staged. */
   *#conclude(holder: StagingHolder, done: Omit<Done, "kind">, result: LargeResult): Steps<void> {
     const { slots, replyBytes, messageCount } = done;
@@ -339,7 +352,8 @@ export class StagedRun {
     const isLogged = this.pending.batch.kind === "write" && replyBytes > 0;
     const replyRows = isLogged ? yield* this.#stageReply(holder, result, mayUseReserve) : [];
     while (holder.staged.pendingRecords > 0) yield;
-    if (stagedBytes(slots) > this.#windowBytes) yield* this.#recheckRoom(holder, slots);
+    const undelivered = withoutStored(slots, this.parts.owner.slot, holder.staged.storedBytes);
+    if (stagedBytes(undelivered) > this.#windowBytes) yield* this.#recheckRoom(holder, undelivered);
     yield* this.#untilCommittable();
     this.#commit(holder, result, replyRows, mayUseReserve);
   }
@@ -381,7 +395,7 @@ export class StagedRun {
       staged.pendingRecords === 0 && staged.failure === undefined,
       "all parts commit before their commit row",
     );
-    const effects = [staged.commitRow, ...replyRows];
+    const effects = [...staged.commitEffects, ...replyRows];
     if (result.published.length > 0) effects.push(largeMessagesRow(this.parts, result.published));
     const lsn = appender.appendEffects(() => effects, mayUseReserve, pending.stamp(result.results));
     staged.track(lsn);

@@ -10,6 +10,7 @@ import { messageOf } from "../../platform/errors.ts";
 import { type Caller, MEMBER } from "../../platform/ports.ts";
 import type { Message, RunnableUnit } from "../batch.ts";
 import { checkChannel } from "../execution/key_checks.ts";
+import { NewIds } from "../execution/scratch_pages.ts";
 import { bytesOfMessage } from "../messages.ts";
 import type { Allowance } from "./allowance.ts";
 import { ROW_OVERHEAD_BYTES } from "./key_cache.ts";
@@ -26,13 +27,18 @@ const CHECK_FUEL = 1000;
 const COPIES_OF_REPLY = 2;
 /** The fuel that is charged for a round trip to the node, so that an endless loop of them ends too. */
 const REQUEST_FUEL = 20;
+
+type EffectsOf = (written: SlotEffects, ids: NewIds) => Iterable<Effect<Value>>;
+
+const unlinkedPages: EffectsOf = ({ pages }, ids) => pages.values().filter((page) => ids.isUnlinked(page));
 /**
  * The order in which a large unit's effects reach a slot: pages, flushes, keys, and then the rows that list pages for
  * deletion in the background. Keys follow flushes, since a floor hides all keys written before it. The lists come last,
  * since that deletion takes no grant, and would follow a stale inner page to live ones.
  */
-const PART_ORDER: readonly ((written: SlotEffects) => Iterable<Effect<Value>>)[] = [
-  ({ pages }) => pages.values(),
+const PART_ORDER: readonly EffectsOf[] = [
+  unlinkedPages,
+  ({ pages }, ids) => pages.values().filter((page) => !ids.isUnlinked(page)),
   ({ deletedFirst, floors }) => [...deletedFirst, ...floors],
   ({ effects }) => effects.values().filter(({ space }) => isKeySpace(space)),
   ({ effects }) => effects.values().filter(({ space }) => isCleanupSpace(space)),
@@ -55,6 +61,7 @@ export class Execution {
   /** A cache of whether any subscriber wants each class of keyspace notification. */
   readonly #wanted: Record<string, boolean> = {};
   #written: ReadonlyMap<number, SlotEffects> = new Map();
+  #newIds = new NewIds();
   /** The start of the unit's result, as the unit has written it so far. `#rest` follows it. */
   readonly #spool = new ResultBlocks(() => this.allowance?.collectYoung());
   #rest: Uint8Array = new Uint8Array(0);
@@ -129,6 +136,7 @@ export class Execution {
     this.#rest = finished(unit.run(this.#contextOf(rows), this.caller, this.#spool));
     rows.dropScratch();
     this.#written = rows.effects;
+    this.#newIds = rows.newIds;
     if (unit.onlyInspects?.() !== true) {
       stored.reportUses(rows.usedKeys(this.task.countsFrequencies === true));
     }
@@ -141,8 +149,8 @@ export class Execution {
   *outputs(): Generator<Output, undefined> {
     for (const effectsOf of PART_ORDER) {
       for (const [slot, written] of this.#written) {
-        for (const bytes of encodedParts(effectsOf(written), slot, this.task)) {
-          yield { kind: "part", slot, bytes };
+        for (const bytes of encodedParts(effectsOf(written, this.#newIds), slot, this.task)) {
+          yield { kind: "part", slot, bytes, isUnlinked: effectsOf === unlinkedPages };
         }
       }
     }

@@ -3,7 +3,7 @@
 import { encodedEffect, type Value } from "../../keyspace/drafts.ts";
 import { type Effect, isCleanupSpace, isKeySpace, Space } from "../../keyspace/rows.ts";
 import { assert } from "../../platform/assert.ts";
-import { bytesOf, toForeignRow } from "../slot.ts";
+import { bytesOf, toForeignRow, viewOfForeignRow } from "../slot.ts";
 import type { LargeUnit } from "./port.ts";
 import { Outbox } from "../../../proto/gen/kv/v1/txn.ts";
 
@@ -24,10 +24,17 @@ export function* encodedParts(
   slot: number,
   size: PartSize,
 ): Generator<Uint8Array> {
-  for (const part of inParts(effects, bytesOf, size)) {
-    const rows = part.map((effect) => toForeignRow(encodedEffect(effect), slot));
-    yield Outbox.encode({ position: undefined, rows }).finish();
-  }
+  for (const part of inParts(effects, bytesOf, size)) yield encodedPart(part, slot);
+}
+
+export function encodedPart(effects: readonly Effect<Value>[], slot: number): Uint8Array {
+  const rows = effects.map((effect) => toForeignRow(encodedEffect(effect), slot));
+  return Outbox.encode({ position: undefined, rows }).finish();
+}
+
+/** The inverse of {@link encodedPart}. The values share the part's memory. */
+export function effectsOfPart(part: Uint8Array): Effect[] {
+  return Outbox.decode(part).rows.map(viewOfForeignRow);
 }
 
 /** Splits the items into parts, keeping their order. A part exceeds `partBytes` only if it has a single item. */

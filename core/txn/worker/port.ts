@@ -80,8 +80,11 @@ export interface KeyEvent {
  * `PART_ORDER`, then the reply, then the messages.
  */
 export type Output =
-  /** A part of the effects, as an encoded `Outbox` without a position. Expiry times go by the slot's clock. */
-  | { readonly kind: "part"; readonly slot: number; readonly bytes: Uint8Array }
+  /**
+   * A part of the effects, as an encoded `Outbox` without a position. Expiry times go by the slot's clock. `isUnlinked`
+   * says that it has only new pages, to which no stored row refers.
+   */
+  | { readonly kind: "part"; readonly slot: number; readonly bytes: Uint8Array; readonly isUnlinked: boolean }
   /** A chunk of the reply. Joined, the chunks are `CommandResult.done`. An empty result has none. */
   | { readonly kind: "reply"; readonly bytes: Uint8Array }
   | { readonly kind: "messages"; readonly messages: readonly (Message | KeyEvent)[] };

@@ -74,7 +74,7 @@ export class LargeRows extends UnitRows implements FlushedWrites {
   readonly #lastSlot: { key: string | undefined; slot: number } = { key: undefined, slot: 0 };
   /** The written rows whose values are drafts, which are not encoded yet. */
   readonly #drafts: { effects: SlotEffects["effects"]; name: string }[] = [];
-  #newIds: NewIds | undefined;
+  readonly newIds = new NewIds();
 
   constructor(
     task: Pick<Task, "config" | "following" | "memoryBytesMax">,
@@ -127,15 +127,15 @@ export class LargeRows extends UnitRows implements FlushedWrites {
     value: Value | undefined,
     hasNewId = false,
   ): void {
-    if (hasNewId) (this.#newIds ??= new NewIds()).note(page);
+    if (hasNewId) this.newIds.note(page);
     super.writePage(space, key, page, value);
   }
 
   /** Takes the scratch pages and their garbage rows out of the effects. Call it when the run has ended. */
   dropScratch(): void {
-    for (const written of this.#newIds === undefined ? [] : this.effects.values()) {
+    for (const written of this.newIds.isEmpty ? [] : this.effects.values()) {
       const { pages, effects, deletedFirst } = written;
-      const isScratch = this.#newIds!.scratchAmong([...pages.values(), ...effects.values(), ...deletedFirst]);
+      const isScratch = this.newIds.scratchAmong([...pages.values(), ...effects.values(), ...deletedFirst]);
       if (isScratch === undefined) continue;
       for (const rows of [pages, effects]) {
         for (const [name, effect] of rows) {

@@ -40,6 +40,29 @@ export const SIZE_MUTANTS: readonly Mutant[] = [
       "its work is done twice",
     ],
   ]),
+  ...mutantsOf("core", { test: "tests/unit/txn/stored_pages_test.ts" }, [
+    [
+      "the collector takes the pages of a running unit",
+      "node/collector.ts",
+      "if (this.isSpared(name)) continue;",
+      "",
+      "a large copy lacks pages",
+    ],
+    [
+      "a commit leaves its unit's pages listed as garbage",
+      "txn/staged/parts.ts",
+      "new Uint8Array(0)), ...deletes]",
+      "new Uint8Array(0))]",
+      "a large copy loses its pages",
+    ],
+    [
+      "the pages of a unit that has ended stay spared",
+      "txn/staged/holder.ts",
+      "this.staged.releasePages();",
+      "",
+      "a failed unit's pages leak",
+    ],
+  ]),
   ...mutantsOf("core/keyspace", { test: "tests/unit/keyspace/pauses_test.ts" }, [
     [
       "a command on many keys or members takes one step",

@@ -99,8 +99,8 @@ const PROTOCOL_MUTANTS = mutantsOf("core/txn", {
   [
     "a large unit's reply is not in its commit record",
     "staged/run.ts",
-    "[staged.commitRow, ...replyRows]",
-    "[staged.commitRow]",
+    "[...staged.commitEffects, ...replyRows]",
+    "[...staged.commitEffects]",
     "a failover loses the reply",
   ],
   [

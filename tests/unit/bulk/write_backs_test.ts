@@ -79,6 +79,16 @@ async function bringBack(files: Iterable<readonly [string, Uint8Array]>, target 
   return { out, err, redis: (...words: string[]) => target.redis(DB, ...words) };
 }
 
+function withCorrupt(files: readonly (readonly [string, Uint8Array])[], space: number) {
+  return files.map(([name, content]) => {
+    const text = new TextDecoder().decode(content).replaceAll(
+      `{"space":${spaceNumber(space)},`,
+      '$&"unreadable":true,',
+    );
+    return [name, new TextEncoder().encode(text)] as const;
+  });
+}
+
 const hasWriteBacks = ([, content]: readonly [string, Uint8Array]) =>
   new TextDecoder().decode(content).includes(`{"space":${spaceNumber(Space.Outbox)},`);
 
@@ -149,6 +159,17 @@ Deno.test("refused writes that cannot be read are reported as dropped", async ()
   assert(errors.some((text) => /are dropped.*a value is corrupt/.test(text)), errors.join("\n"));
 });
 
+Deno.test("bring-back: a large transaction's new collection comes back, also if the grants are corrupt", async () => {
+  const { call, quarantine } = await scene({ ...KINDS.large, msn: 1 });
+  using _ = loseWriteBacks();
+  await call(`${forAll("SET", "new")}; SADD set ${MEMBERS.join(" ")}`);
+  const files = [...await quarantine()];
+  for (const each of [files, withCorrupt(files, Space.Grants)]) {
+    const { redis } = await bringBack(each);
+    assertEquals(new Set(redis("SMEMBERS", "set") as string[]), new Set(MEMBERS));
+  }
+});
+
 Deno.test("bring-back: a large transaction that had not committed stays undone", async () => {
   const { stage, send, rows, quarantine } = await scene(KINDS.large);
   // Its parts never count as committed.
@@ -186,17 +207,9 @@ Deno.test("bring-back: corrupt grants and outboxes are reported, and no older va
   await stage.pass(3000);
   for (const key of reached) await call(`SET ${key} second`);
   const files = [...await quarantine()];
-  const withCorrupt = (space: number) =>
-    files.map(([name, content]) => {
-      const text = new TextDecoder().decode(content).replaceAll(
-        `{"space":${spaceNumber(space)},`,
-        '$&"unreadable":true,',
-      );
-      return [name, new TextEncoder().encode(text)] as const;
-    });
 
-  const { redis, out } = await bringBack(withCorrupt(Space.Grants));
+  const { redis, out } = await bringBack(withCorrupt(files, Space.Grants));
   assertEquals(redis("MGET", ...reached), reached.map(() => "second"));
   assertStringIncludes(out, "check: key");
-  assertStringIncludes((await bringBack(withCorrupt(Space.Outbox))).err, "transactions were corrupt");
+  assertStringIncludes((await bringBack(withCorrupt(files, Space.Outbox))).err, "transactions were corrupt");
 });
