@@ -2,15 +2,9 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { KvProcess, TempDirectory } from "./harness/process.ts";
+import { denoDirectory } from "./harness/deno_cache.ts";
 import { freePort } from "./harness/ports.ts";
 import { Connection } from "../differential/resp.ts";
-
-/** Resolves with the directory in which Deno has its caches. */
-async function denoDirectory(): Promise<string> {
-  const { stdout } = await new Deno.Command(Deno.execPath(), { args: ["info", "--json", "--no-config"] })
-    .output();
-  return JSON.parse(new TextDecoder().decode(stdout)).denoDir;
-}
 
 Deno.test("a server from source loads its libraries after Deno's cache has been deleted", async () => {
   await using directory = await TempDirectory.make();

@@ -2,8 +2,9 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { Connection } from "../differential/resp.ts";
+import { denoDirectory } from "./harness/deno_cache.ts";
 import { freePort } from "./harness/ports.ts";
-import { TempDirectory } from "./harness/process.ts";
+import { KvProcess, TempDirectory } from "./harness/process.ts";
 import { ServerMachine } from "./harness/servers.ts";
 import { needs } from "../runner/tools.ts";
 
@@ -73,3 +74,22 @@ inContainer("what cannot fit is refused, and has done nothing", async (redis) =>
   }
   assertEquals((await redis.send([["exists", "n"]]))[0]!.text, "0");
 });
+
+Deno.test(
+  "small budget: a first start from source keeps no memory from compiling",
+  needs("procfs"),
+  async () => {
+    await using directory = await TempDirectory.make();
+    const cache = `${directory.path}/cache`;
+    Deno.mkdirSync(cache);
+    Deno.symlinkSync(`${await denoDirectory()}/npm`, `${cache}/npm`);
+    const flags = ["--bind", "127.0.0.1", "--port", `${freePort()}`, "--dir", directory.path];
+    await using server = new KvProcess(["server", ...flags, "--memory-bytes-max", "144MiB"], {
+      program: `${import.meta.dirname}/../../scripts/kv`,
+      via: ["env", `DENO_DIR=${cache}`, `STATE_DIRECTORY=${directory.path}/state`],
+    });
+    await server.ready("redis");
+    const peak = peakMib(server.pid);
+    assert(peak < 144, `the process took ${peak} MiB`);
+  },
+);
