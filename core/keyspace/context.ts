@@ -289,10 +289,17 @@ export function* unlessPageMissing<T>(work: () => T | Steps<T>): Steps<T | undef
 }
 
 /** Throws a {@link Refusal} if a reply of this many bytes exceeds `limits.replyBytesMax`. */
-export function checkReplyBytes({ limits }: Pick<Context, "limits">, bytes: number): void {
-  const { replyBytesMax = REPLY_BYTES_MAX, commandBytesMax = Infinity } = limits;
+export function checkReplyBytes(context: Pick<Context, "limits">, bytes: number): void {
+  const { replyBytesMax = REPLY_BYTES_MAX } = context.limits;
   if (bytes <= replyBytesMax) return;
-  throw bytes > commandBytesMax ? outOfMemory(commandBytesMax) : new ReplyTooLong(replyBytesMax);
+  checkHeldBytes(context, bytes);
+  throw new ReplyTooLong(replyBytesMax);
+}
+
+/** Throws a {@link Refusal} if no command may hold this many bytes, wherever it runs. */
+export function checkHeldBytes({ limits }: Pick<Context, "limits">, bytes: number): void {
+  const { commandBytesMax = Infinity } = limits;
+  if (bytes > commandBytesMax) throw outOfMemory(commandBytesMax);
 }
 
 /** Returns the error for a command that needs more memory than one may take. */

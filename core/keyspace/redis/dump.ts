@@ -3,7 +3,8 @@
 import { FIELD_TTLS_VERSION, RDB_VERSION, RELEASES_VERSION, ValueType } from "../../rdb/format.ts";
 import { encodeByte, encodeLength } from "../../rdb/output.ts";
 import { sealPayload } from "../../rdb/payload.ts";
-import { isModuleTypeName, isString, RowType, TYPE_NAMES } from "../rows.ts";
+import { checkHeldBytes } from "../context.ts";
+import { isModuleTypeName, RowType, TYPE_NAMES } from "../rows.ts";
 import {
   type CollectionType,
   type CoreType,
@@ -17,7 +18,7 @@ import type { Encoder } from "../transit/encoder.ts";
 import { StreamEncoder } from "../serial/write_stream.ts";
 import { encoderFor } from "../serial/write_values.ts";
 import { collected, type Steps } from "../steps.ts";
-import { openCollection } from "./collection.ts";
+import { openCollection, StoredCollection } from "./collection.ts";
 import type { Args } from "../protocol/args.ts";
 import type { RedisCommand, Session } from "./command.ts";
 import { Hash } from "./hashes/hash.ts";
@@ -30,7 +31,7 @@ import { formatId } from "./streams/ids.ts";
 import { Producers } from "./streams/producers.ts";
 import { Stream } from "./streams/stream.ts";
 import { decodeWords } from "./streams/words.ts";
-import { stringIn } from "./strings/value.ts";
+import { StringValue } from "./strings/value.ts";
 import { SortedSet } from "./zsets/sorted_set.ts";
 
 const member = (...words: string[]): Item => ({ section: "members", words });
@@ -111,11 +112,14 @@ function sealed(session: Session, content: readonly (string | Uint8Array)[], ver
 function* dump(session: Session, [, key = ""]: Args): Steps<Reply> {
   const row = session.rows.read(session.db, key);
   if (row === undefined) return null;
-  if (isString(row.type)) {
-    const value = stringIn(session, key, row);
+  if (row.type === RowType.String || row.type === RowType.PagedString) {
+    const string = new StringValue(session, key, row);
+    checkHeldBytes(session, string.length);
+    const value = string.read();
     return sealed(session, [encodeByte(ValueType.String), encodeLength(value.length), value], RDB_VERSION);
   }
   const type = TYPE_NAMES[row.type] as CollectionType;
+  yield* new StoredCollection(session, key, row.type, row).checkRoomFor() ?? [];
   const items = isModuleTypeName(type)
     ? (yield* MODULE_RECORDS[type](session, key, row)).map(itemOfRecord)
     : yield* collected(ITEMS[type](session, key));

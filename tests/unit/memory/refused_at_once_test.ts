@@ -49,6 +49,10 @@ for (const msn of [1, 13]) {
       ],
       ...["lrange list 0 -1", "smembers set", "hgetall hash", "zrange zset 0 -1", "xrange stream - +"],
       ...["sunionstore new set", "zunionstore new 1 zset", "zrangestore new zset 0 -1"],
+      ...["list", "set", "hash", "zset", "stream", "string"].map((key) => `dump ${key}`),
+      ...[`spop set ${COUNT}`, `zpopmin zset ${COUNT}`, `zmpop 1 zset max count ${COUNT}`],
+      ...[`srandmember set ${COUNT}`, `hrandfield hash ${COUNT}`, `zrandmember zset ${COUNT}`],
+      ...["sdiffstore new set absent", "sinter set", "zinterstore new 1 zset", "bitop not new string"],
     ];
     for (const command of commands) {
       Object.assign(w.counts, { pages: 0, workers: 0 });

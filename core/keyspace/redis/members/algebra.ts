@@ -76,6 +76,7 @@ export function* intersection(
   const first = operands[0]!;
   if (first.size === 0) return result;
   const isMerged = ({ size }: Operand) => size < PROBED_FACTOR * first.size;
+  if (operands.length === 1 && limit === Infinity) yield* first.checkRoom() ?? [];
   // With a limit the walk may end early, and a further operand is read only as far as its predecessors agree.
   if (limit === Infinity) expectToRead(context, operands.slice(0, 2).filter(isMerged));
   const pace = new Pace(context);
@@ -117,6 +118,8 @@ export function* difference(
   const first = operands[0]!;
   if (first.size === 0) return result;
   const isMerged = ({ size }: Operand) => size < PROBED_FACTOR * first.size;
+  // Otherwise the size of the result is known only at the end.
+  if (operands.every((operand, i) => i === 0 || operand.size === 0)) yield* first.checkRoom() ?? [];
   expectToRead(context, operands.filter(isMerged));
   const probed = operands.filter((operand) => !isMerged(operand));
   const walked = yield* inHashOrder(context, first.cursor());

@@ -11,6 +11,8 @@ import { spendOnRepeat } from "./repeats.ts";
 export interface Ranked<M> {
   readonly size: number;
   at(rank: number): M;
+  /** As `StoredCollection.checkRoomFor`, for a command that holds all members. */
+  checkRoom(): Steps<void> | undefined;
 }
 
 /**
@@ -83,6 +85,7 @@ export function* randomMembers<M extends { readonly name: string }>(
   const { count, withValues } = parseArguments(args, values?.option);
   const collection = open();
   if (collection === undefined) return [];
+  if (count >= collection.size) yield* collection.checkRoom() ?? [];
   const drawn = new Map<number, M>();
   const members = yield* collected(
     drawRanks(session, collection.size, count).values().map((rank) => {

@@ -1,5 +1,6 @@
 /** BITOP: combines strings bit by bit. It works on words of 32 bits, in windows of the result. */
 
+import { checkHeldBytes } from "../../context.ts";
 import type { Steps } from "../../steps.ts";
 import { deleteKey, readAll } from "../access.ts";
 import type { Args } from "../../protocol/args.ts";
@@ -139,6 +140,7 @@ function* bitop(session: Session, args: Args): Steps<Reply> {
     deleteKey(session, key);
     return 0;
   }
+  checkHeldBytes(session, length);
   session.spend(length >> 11, length);
   const value = new Uint8Array(4 * Math.ceil(length / 4));
   for (let from = 0; from < length; from += WINDOW_BYTES) {

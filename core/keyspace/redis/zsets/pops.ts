@@ -23,7 +23,10 @@ function pop(set: SortedSet, end: End, count: number): Scored[] | Steps<Scored[]
   if (length === 0) return [];
   const from = end === "min" ? 0 : set.size - length;
   const members = set.range(from, from + length, end === "max");
-  return andThen(length < BULK_MIN ? [...members] : collected(members), (popped) => {
+  const taken = length < BULK_MIN
+    ? [...members]
+    : andThen(set.checkRoom(from, from + length), () => collected(members));
+  return andThen(taken, (popped: Scored[]) => {
     const saved = andThen(set.removeRange(from, from + length), () => set.save(`zpop${end}`));
     return andThen(saved, () => popped);
   });
