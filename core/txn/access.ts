@@ -7,6 +7,7 @@ import type { RowName } from "../keyspace/rows.ts";
 import { type Grantor, isAtLargeUnit, isOverdue } from "./delegation/grantor.ts";
 import type { Holder } from "./delegation/holder.ts";
 import type { GrantScope } from "./delegation/names.ts";
+import { ageOf, type Pinner } from "./pins.ts";
 import type { SlotParts } from "./slot.ts";
 import { hasRanges } from "../platform/limits.ts";
 
@@ -45,8 +46,22 @@ export class KeyAccess {
   }
 
   #isUnopposed({ rowName: key, slot, writes }: Claim, priority: number): boolean {
-    return !writes ||
-      (!this.parts.pins.defends(key, slot, priority) && !this.holder.find(slot)?.isBacklogged);
+    if (!writes) return true;
+    if (this.parts.pins.defends(key, slot, priority)) return false;
+    const holding = this.holder.find(slot);
+    return holding === undefined || !(holding.isBacklogged || holding.overtakes(key, ageOf(priority)));
+  }
+
+  /**
+   * Whether a unit of this age would overtake a placeholder by writing the claimed keys: one of this slot other than the
+   * `used` ones, or one at the grantor of a borrowed key. {@link acquire} does not tell, since a unit has the priority of
+   * the oldest one in its batch.
+   */
+  overtakes(claims: readonly Claim[], age: number, used?: ReadonlySet<Pinner>): boolean {
+    const { holder, parts: { pins } } = this;
+    if (!pins.isEmpty && pins.overtakes(claims, age, used)) return true;
+    return holder.grantors > 0 &&
+      claims.some(({ rowName, slot, writes }) => writes && holder.find(slot)?.overtakes(rowName, age));
   }
 
   /** Whether this slot alone may use the key now. Unlike {@link acquire}, it asks for nothing. */

@@ -79,6 +79,8 @@ export class Pins {
    */
   readonly #pinners = new TextMap<Set<Pinner>>();
   readonly #wide = new Set<WidePinner>();
+  /** The placeholders among `#pinners`. */
+  readonly #placeholders = new Set<Pinner>();
 
   constructor(private readonly layout: KeyLayout, private readonly runs: PausedRuns) {}
 
@@ -86,6 +88,7 @@ export class Pins {
   add(pinner: Pinner, key: RowName, slot: number): void {
     const pinned = pinner.pinned ??= new TextSet();
     if (pinned.has(key)) return;
+    if (pinner.placeholderAge !== undefined) this.#placeholders.add(pinner);
     const group = groupOf(key, this.layout);
     for (const id of group === undefined ? [key] : [key, partOf(group, slot)]) {
       (this.#pinners.get(id) ?? this.#pinners.set(id, new Set()).get(id)!).add(pinner);
@@ -100,6 +103,7 @@ export class Pins {
 
   release(pinner: Pinner): void {
     if (this.#wide.size > 0) this.#wide.delete(pinner as WidePinner);
+    if (this.#placeholders.size > 0) this.#placeholders.delete(pinner);
     for (const id of pinner.pinned ?? []) {
       const pinners = this.#pinners.get(id)!;
       pinners.delete(pinner);
@@ -145,6 +149,21 @@ export class Pins {
     return claims.some(({ rowName, writes }) =>
       writes && heldUpBy(this.#pinners.get(rowName)?.values().find(isAhead) ?? this.#wideOn(rowName, isAhead))
     );
+  }
+
+  /** Whether a placeholder pins a key by its name. */
+  get hasPlaceholders(): boolean {
+    return this.#placeholders.size > 0;
+  }
+
+  /** Returns the age of the oldest placeholder that pins this key, or a key of this group in the slot, by its name. */
+  placeholderAgeOf(name: GrantScope, slot: number): number | undefined {
+    if (!this.hasPlaceholders) return undefined;
+    let oldest = Infinity;
+    for (const { placeholderAge } of this.#pinners.get(isGroup(name) ? partOf(name, slot) : name) ?? []) {
+      oldest = Math.min(oldest, placeholderAge ?? Infinity);
+    }
+    return oldest < Infinity ? oldest : undefined;
   }
 
   /** Whether no waiter has pinned a key. */

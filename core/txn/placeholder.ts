@@ -124,12 +124,12 @@ export class Placeholder implements KeptPlace, Waiting, WidePinner {
     return this.#state === "kept" ? "waiting" : "done";
   }
 
-  /** A holder would let younger units write a key that it has borrowed, since it does not see these pins. */
+  /** Recalls the keys that are lent out. A recall also tells the holder of this placeholder, so none is held back. */
   #recall(): void {
     const { grantor } = this.parts.access;
-    for (const key of grantor.isEmpty ? [] : this.#keys) {
-      const delegation = grantor.delegationOf(key);
-      if (delegation !== undefined) grantor.recall(delegation, this.priority);
+    if (grantor.isEmpty) return;
+    for (const delegation of new Set(this.#keys.map((key) => grantor.delegationOf(key)))) {
+      if (delegation !== undefined) grantor.recall(delegation, this.priority, 0);
     }
   }
 

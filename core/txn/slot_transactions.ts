@@ -307,7 +307,11 @@ export class SlotTransactions {
         holder.of(from).offered();
         break;
       case "recall":
-        holder.of(from).recalled(readBinary(body.recall.name), body.recall.priority);
+        holder.of(from).recalled(
+          readBinary(body.recall.name),
+          body.recall.priority,
+          body.recall.placeholderAge,
+        );
         break;
       case "fetchReply":
         if (holder.find(from)?.has(readBinary(body.fetchReply.key))) {

@@ -47,6 +47,7 @@ import {
   type Fetch,
   type ForeignRow,
   Grant,
+  type KeptName,
 } from "../../../proto/gen/kv/v1/txn.ts";
 import { shareIfFull } from "../../storage/memory_budget.ts";
 import { hostSlotOf, isLargeHolder } from "./holder_numbers.ts";
@@ -169,7 +170,7 @@ export class Grantor {
 
   /** Asks the holder to return the name, unless it was already asked within `everyMs` for a unit at least as old. */
   recall(delegation: Delegation, priority: number, everyMs = this.parts.latency.scale(RECALL_MS)): void {
-    const { clock, send, owner } = this.parts;
+    const { clock, send, owner, pins } = this.parts;
     const nowMs = clock.monotonicMs();
     const silentMs = nowMs - delegation.recalledMs;
     if (delegation.endLsn < Infinity || (silentMs < everyMs && priority >= delegation.priority)) return;
@@ -178,7 +179,11 @@ export class Grantor {
     delegation.recalledMs = nowMs;
     send(owner.slot, delegation.holder, {
       $case: "recall",
-      recall: { name: bytesFromBinary(delegation.name), priority: delegation.priority },
+      recall: {
+        name: bytesFromBinary(delegation.name),
+        priority: delegation.priority,
+        placeholderAge: pins.placeholderAgeOf(delegation.name, owner.slot),
+      },
     });
   }
 
@@ -253,10 +258,21 @@ export class Grantor {
         memoryShare: shareIfFull(owner.memoryShare),
       };
       const large = this.#largeFields(holder, exchange);
-      const exchangeReply = { id: exchange.id, grant, position, overdue, ...room, ...times, ...large };
+      const kept = this.#keptNames(holder, grant);
+      const exchangeReply = { id: exchange.id, grant, position, overdue, kept, ...room, ...times, ...large };
       this.parts.send(slot, holder, { $case: "exchangeReply", exchangeReply });
     };
     owner.appender.whenCommitted(position.number, { done: reply, failed: () => {} });
+  }
+
+  /** A large holder needs none, since it has only the unit for which it has asked. */
+  #keptNames(holder: number, { names }: Grant): KeptName[] {
+    const { config, owner, pins } = this.parts;
+    if (!pins.hasPlaceholders || isLargeHolder(holder, config.msn)) return [];
+    return names.flatMap((name) => {
+      const placeholderAge = pins.placeholderAgeOf(readBinary(name), owner.slot);
+      return placeholderAge === undefined ? [] : { name, placeholderAge };
+    });
   }
 
   #largeFields(holder: number, { asks }: Exchange): Pick<ExchangeReply, "isBehindLarge" | "roomBytes"> {

@@ -7,6 +7,7 @@ import { assert } from "../../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { TextMap, TextSet } from "../../platform/text_map.ts";
 import type { Ring } from "../../ring/ring.ts";
+import { priorityOf } from "../pins.ts";
 import { ForeignRows } from "./foreign_rows.ts";
 import { GrantorClock } from "./grantor_clock.ts";
 import { type GrantScope, isGroup, overlapping } from "./names.ts";
@@ -114,6 +115,11 @@ export class Holding {
    * exchange.
    */
   readonly #asks = new TextMap<number>();
+  /**
+   * The names of which a placeholder at the grantor pins a key, each with that placeholder's age. All are recalled, so
+   * further exchanges follow, whose replies replace the entries.
+   */
+  readonly #kept = new TextMap<number>();
   /** The records whose effects the grantor has yet to acknowledge, in log order. */
   #unsent: Unsent[] = [];
   #unsentBytes = 0;
@@ -185,6 +191,12 @@ export class Holding {
   /** Whether this holder has a grant for the key, and so may read and write it. */
   has(key: RowName): boolean {
     return this.#inUse.has(key) || this.#groupUse(key) !== undefined;
+  }
+
+  /** Whether a unit of this age would overtake a placeholder at the grantor, by writing the borrowed key. */
+  overtakes(key: RowName, age: number): boolean {
+    if (this.#kept.size === 0) return false;
+    return overlapping(this.#kept, key, this.parts.config).some((name) => this.#kept.get(name)! < age);
   }
 
   /** Records that a unit has used this key, which delays the return of its grant. */
@@ -285,7 +297,7 @@ export class Holding {
     for (const record of kept) this.wrote(record);
   }
 
-  recalled(wanted: GrantScope, priority: number): void {
+  recalled(wanted: GrantScope, priority: number, placeholderAge: number | undefined): void {
     const names = overlapping(this.#inUse, wanted, this.parts.config);
     // A former owner of this slot held the name. Any complete exchange ends that grant.
     if (names.length === 0 && overlapping(this.#leaving, wanted, this.parts.config).length === 0) {
@@ -295,6 +307,7 @@ export class Holding {
       use.recall = Math.min(priority, use.recall ?? Infinity);
     }
     this.#hasRecalls ||= names.length > 0;
+    if (placeholderAge !== undefined && names.length > 0) this.#kept.set(wanted, placeholderAge);
   }
 
   /**
@@ -433,6 +446,7 @@ export class Holding {
     this.grantorClock.exchanged(message, nowMs);
     this.#base = grant.id ?? NO_MARK;
     this.rows.grantorReached(position);
+    if (this.#kept.size > 0) this.#kept.clear();
     if (grant.lost) return this.#lose(message);
     for (const record of this.#deliver(inFlight.records)) {
       // Rows of a former owner belong to names that this one never had.
@@ -445,6 +459,10 @@ export class Holding {
     );
     if (inFlight.exchange.more) this.#isWanted = true;
     else this.#adopt(inFlight.exchange, new TextSet(grant.names.map((name) => readBinary(name))), nowMs);
+    // The placeholder's own writes may keep the name, at whichever slot they run.
+    for (const { name, placeholderAge } of message.kept) {
+      this.recalled(readBinary(name), priorityOf(placeholderAge + 1, 0), placeholderAge);
+    }
   }
 
   /** Ends the names that the exchange has returned, and starts to use those that it was granted. */

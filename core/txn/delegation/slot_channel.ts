@@ -179,6 +179,7 @@ function sizeOf({ body }: SlotMessage): number {
     }
     case "exchangeReply":
       return FIELDS_BYTES + sizeOfNames(body.exchangeReply.grant?.names ?? []) +
+        sizeOfNames(body.exchangeReply.kept.map(({ name }) => name)) +
         sizeOfNames(body.exchangeReply.overdue) + 3 * (body.exchangeReply.shortage?.length ?? 0);
     case "fetch":
       return FIELDS_BYTES + body.fetch.key.length + sizeOfNames(body.fetch.rows);

@@ -418,9 +418,7 @@ export class Run implements RunHooks {
   #keep(reply: Uint8Array): Attempted {
     const { rows, parts: { pins } } = this;
     const { place } = this.#unit!;
-    if (
-      !pins.isEmpty && this.mode === "batch" && pins.overtakes(rows.claims, this.age, this.usedPlaceholders)
-    ) {
+    if (this.mode === "batch" && this.access.overtakes(rows.claims, this.age, this.usedPlaceholders)) {
       this.#rollBack();
       return { isBehindLong: true };
     }

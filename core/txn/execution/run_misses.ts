@@ -131,7 +131,7 @@ export class RunMisses {
   #wait({ unit, index, age }: Trial, claims: readonly Cell[], wanted: Iterable<Cell>): Attempted {
     this.waitFor(wanted);
     if (this.mode === "sliced") this.all.push(...this.rows.clockMisses());
-    else if (this.#sharesKeyWithLong(claims) || this.parts.pins.overtakes(claims, age)) {
+    else if (this.#sharesKeyWithLong(claims) || this.access.overtakes(claims, age)) {
       this.isBehindLong = true;
       return { isBehindLong: true };
     }

@@ -174,6 +174,20 @@ export const ABANDONED_MUTANTS: readonly Mutant[] = [
       LANDS,
     ],
     [
+      "placeholder: a holder forgets it at the next exchange",
+      "txn/delegation/grantor.ts",
+      "const kept = this.#keptNames(holder, grant);",
+      "const kept: KeptName[] = [];",
+      LANDS,
+    ],
+    [
+      "placeholder: a write passes it at a holder, in the batch of an older one",
+      "txn/access.ts",
+      "writes && holder.find(slot)?.overtakes(rowName, age)",
+      "false",
+      LANDS,
+    ],
+    [
       "placeholder: a wide one pins nothing",
       "txn/placeholder.ts",
       "if (terms.isWide) parts.pins.addWide(this);",

@@ -5,6 +5,7 @@ import type { Placement } from "../../../core/frontend/flow/hang_guard.ts";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { Upstream } from "../../../core/router/upstream.ts";
+import { Grantor } from "../../../core/txn/delegation/grantor.ts";
 import { SlicedRun } from "../../../core/txn/execution/sliced_run.ts";
 import { StagedRun } from "../../../core/txn/staged/run.ts";
 import { Transactions } from "../../../core/txn/transactions.ts";
@@ -140,6 +141,53 @@ Deno.test("placeholder: a node whose Lamport clock is behind does not borrow a p
   await stage.pass(200);
   connect(`eval "redis.call('rpush', KEYS[2], 'new')" 2 ${lower} q`);
   assertEquals(await listsAtEnd(), "multi old; old new");
+});
+
+/** Like {@link behindMulti}, with 13 slots. A command on the keys `near` and `far` runs at the slot of `{a}held`. */
+async function withFarKey() {
+  const base = await behindMulti("proxy", 13);
+  const { cluster } = base.stage;
+  const home = cluster.slotOf("{a}held");
+  const keys = Array.from({ length: 200 }, (_, i) => `k${i}`);
+  const router = base.newRouter({ timeoutMs: 60_000 });
+  return {
+    ...base,
+    home,
+    near: keys.find((key) => cluster.slotOf(key) === home)!,
+    far: keys.find((key) => cluster.slotOf(key) > home)!,
+    send: (text: string) => void new Connection(router).send(text),
+  };
+}
+
+Deno.test("placeholder: a later write does not use a key that an older one has borrowed", async () => {
+  const { call, connect, far, listsAtEnd, near, send, stage } = await withFarKey();
+  send(`rpush {a}held older; ltrim ${far} 0 -1`);
+  await stage.pass(1000);
+  leave(connect("rpush {a}held old", `rpush ${far} old`));
+  await stage.pass(400);
+  send(`set ${near} 1; rpush ${far} new`);
+  assertEquals([await listsAtEnd(), await call(`lrange ${far} 0 -1`)], ["multi older old; ", "old new"]);
+});
+
+Deno.test("placeholder: a later write does not borrow a key in the batch of an older one", async () => {
+  const { call, connect, far, home, listsAtEnd, near, prolong, send } = await withFarKey();
+  {
+    using _ = intercept(Grantor.prototype, "exchange", (proceed, _, [holder]) => {
+      if (holder !== home) proceed();
+    });
+    // These fill the batches that the router may have in flight, so that the later write has to share one.
+    for (let i = 0; i < 3; i++) {
+      send(`set ${near} 1; ltrim ${far} 0 -1`);
+      await prolong(10);
+    }
+    leave(connect("rpush {a}held old", `rpush ${far} old`));
+    await prolong(400);
+    send(`set ${near} 2; rpush ${far} new`);
+    await prolong(400);
+  }
+  await prolong(2000);
+  await listsAtEnd();
+  assertEquals(await call(`lrange ${far} 0 -1`), "old new");
 });
 
 /** A MULTI that is large, and pushes this element to the list `q`. */

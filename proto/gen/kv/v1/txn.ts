@@ -69,6 +69,14 @@ export interface Outbox {
 export interface Ask {
   name: Uint8Array;
   priority: number;
+  /** Only in a recall: the age of the oldest placeholder that pins a key of the name. */
+  placeholderAge?: number | undefined;
+}
+
+/** A granted name of which a placeholder pins a key. At the holder, no younger unit may write its keys. */
+export interface KeptName {
+  name: Uint8Array;
+  placeholderAge: number;
 }
 
 /** Grantor to holder: a name that it was refused is free now. */
@@ -157,7 +165,11 @@ export interface ExchangeReply {
     | string
     | undefined;
   /** The highest share of a memory budget that is in use at the slot's replicas, if it is 1 or more. */
-  memoryShare?: number | undefined;
+  memoryShare?:
+    | number
+    | undefined;
+  /** All such names of the grant. It replaces what earlier replies and recalls have said. */
+  kept: KeptName[];
 }
 
 /** Holder to grantor: reads committed rows. */
@@ -778,7 +790,7 @@ export const Outbox: MessageFns<Outbox> = {
 };
 
 function createBaseAsk(): Ask {
-  return { name: wire.EMPTY_BYTES, priority: 0 };
+  return { name: wire.EMPTY_BYTES, priority: 0, placeholderAge: undefined };
 }
 
 export const Ask: MessageFns<Ask> = {
@@ -788,6 +800,9 @@ export const Ask: MessageFns<Ask> = {
     }
     if (message.priority !== 0) {
       writer.uint32(17).double(message.priority);
+    }
+    if (message.placeholderAge !== undefined) {
+      writer.uint32(25).double(message.placeholderAge);
     }
     return writer;
   },
@@ -813,6 +828,60 @@ export const Ask: MessageFns<Ask> = {
           }
 
           message.priority = reader.double();
+          continue;
+        }
+        case 3: {
+          if (tag !== 25) {
+            break;
+          }
+
+          message.placeholderAge = reader.double();
+          continue;
+        }
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseKeptName(): KeptName {
+  return { name: wire.EMPTY_BYTES, placeholderAge: 0 };
+}
+
+export const KeptName: MessageFns<KeptName> = {
+  encode(message: KeptName, writer: wire.Writer = new wire.Writer()): wire.Writer {
+    if (message.name.length !== 0) {
+      writer.uint32(10).bytes(message.name);
+    }
+    if (message.placeholderAge !== 0) {
+      writer.uint32(17).double(message.placeholderAge);
+    }
+    return writer;
+  },
+
+  decode(input: wire.Reader | Uint8Array, length?: number, into?: KeptName): KeptName {
+    const reader = input instanceof wire.Reader ? input : new wire.Reader(input);
+    const end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseKeptName();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1: {
+          if (tag !== 10) {
+            break;
+          }
+
+          message.name = reader.bytes();
+          continue;
+        }
+        case 2: {
+          if (tag !== 17) {
+            break;
+          }
+
+          message.placeholderAge = reader.double();
           continue;
         }
       }
@@ -1183,6 +1252,7 @@ function createBaseExchangeReply(): ExchangeReply {
     roomBytes: undefined,
     shortage: undefined,
     memoryShare: undefined,
+    kept: [],
   };
 }
 
@@ -1223,6 +1293,9 @@ export const ExchangeReply: MessageFns<ExchangeReply> = {
     }
     if (message.memoryShare !== undefined) {
       writer.uint32(241).double(message.memoryShare);
+    }
+    for (const v of message.kept) {
+      KeptName.encode(v!, writer.uint32(250).fork()).ldelim();
     }
     return writer;
   },
@@ -1329,6 +1402,15 @@ export const ExchangeReply: MessageFns<ExchangeReply> = {
           }
 
           message.memoryShare = reader.double();
+          continue;
+        }
+        case 31: {
+          if (tag !== 250) {
+            break;
+          }
+
+          reader.countElement();
+          message.kept.push(KeptName.decode(reader, reader.uint32()));
           continue;
         }
       }
