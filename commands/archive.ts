@@ -65,7 +65,7 @@ The other actions go to the running cluster at --addr:
   reopen       makes the final mark void, and lets the cluster take writes again.
   take-over    lets a cluster write to its archive although it lacks writes that the archive has,
                as after all disks were restored from old images, or although no cut of the archive
-               can be read. The earlier moments stay.`,
+               can be read, or its directory has been emptied. The earlier moments stay.`,
   examples: [
     "kv archive list s3://backups/prod",
     "kv archive list /mnt/archive --since '14:00 UTC' --until '14:05 UTC'",

@@ -3,7 +3,7 @@
 import { KvError } from "../platform/errors.ts";
 import type { Metric } from "../platform/metrics.ts";
 import type { Address, Call, Services } from "../platform/ports.ts";
-import type { ArchivingChange } from "../ring/archiving.ts";
+import { type ArchivingChange, withArchiving } from "../ring/archiving.ts";
 import type { Ring } from "../ring/ring.ts";
 import { admin } from "../rpc/messages.ts";
 import type { ArchiveReply, ArchiveRequest } from "../../proto/gen/kv/v1/admin.ts";
@@ -25,10 +25,10 @@ export interface ArchiverHost {
   /** Whether the master has been active at some time. */
   readonly wasActive: boolean;
   /**
-   * Records in the ring that there is an archive, unless it says so already. A failure is ignored, so call it
-   * periodically.
+   * Records in the ring that there is an archive, and the directory that has a cut of it if one is given, unless the
+   * ring says so already. A failure is ignored, so call it periodically.
    */
-  announce(): void;
+  announce(directory: string | undefined): void;
 }
 
 /**
@@ -117,11 +117,12 @@ export class Archiving implements ArchiverHost {
     return this.#wasActive ||= this.master.isActive();
   }
 
-  announce(): void {
+  announce(directory: string | undefined): void {
     const { ring } = this;
-    if (this.#isAnnouncing || ring === undefined || ring.archiving !== undefined) return;
+    const change = directory === undefined ? "announce" : { directory };
+    if (this.#isAnnouncing || ring === undefined || withArchiving(ring, change) === ring) return;
     this.#isAnnouncing = true;
-    void this.master.change("announce").catch(() => {}).then(() => this.#isAnnouncing = false);
+    void this.master.change(change).catch(() => {}).then(() => this.#isAnnouncing = false);
   }
 
   bind(services: Services): void {

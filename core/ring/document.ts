@@ -1,5 +1,6 @@
 /** Serializes and validates the ring: as JSON for the coordinator, and as a message. Runs of equal slots are merged. */
 
+import { definedFieldsOf } from "./archiving.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { PROMISE_MS_MIN } from "../platform/limits.ts";
 import { LEVEL, OLDEST_LEVEL } from "./features.ts";
@@ -213,7 +214,7 @@ export function ringFromMessage(message: RingMessage): Ring {
     ...passwords && { passwords },
     ...loginHistory && { loginHistory },
     ...(versionsAbove === 0 ? {} : { versionsAbove }),
-    ...archiving && { archiving: archiving.seal === undefined ? {} : archiving },
+    ...archiving && { archiving: definedFieldsOf(archiving) },
     ...finalExport && { finalExport },
     ...loading && { loading },
     ...maxmemory && { maxmemory },

@@ -33,6 +33,11 @@ export function allServersLogIn({ level }: { readonly level: number }): boolean 
   return level >= 10;
 }
 
+/** Whether the ring may name the directory that has the archive. A server of 0.9 would refuse the field. */
+export function namesArchiveDirectory({ level }: { readonly level: number }): boolean {
+  return level >= 10;
+}
+
 /** Whether owners keep the place of a closed connection's writes. One of 0.9 would refuse the request. */
 export function hasPlaceholders({ level }: { readonly level: number }): boolean {
   return level >= 10;

@@ -2,7 +2,7 @@
 
 import { Pacer } from "../../platform/pacer.ts";
 import { BaseDemand } from "./base_demand.ts";
-import { ForeignHistory, MovedHead, retryDelayMs, SwappedStore } from "./context.ts";
+import { EmptyDirectory, ForeignHistory, MovedHead, retryDelayMs, SwappedStore } from "./context.ts";
 import { Lifetime } from "./lifetime.ts";
 import type { ArchiverParts } from "./parts.ts";
 import type { Wish } from "./recorder.ts";
@@ -98,13 +98,15 @@ export class Archiver implements HostedArchiver {
     const { clock, archive } = this.parts;
     const untilMs = clock.monotonicMs() + timeoutMs;
     const refusal = this.#failure;
-    if (!(refusal instanceof ForeignHistory) || this.#report.refusal === undefined) {
+    const isForeign = refusal instanceof ForeignHistory && this.#report.refusal !== undefined;
+    const isEmpty = refusal instanceof EmptyDirectory && this.#session === undefined;
+    if (!isForeign && !isEmpty) {
       throw new KvError(
         "refused",
         "this cluster is not kept out of its archive, so there is nothing to take over",
       );
     }
-    if (!refusal.mayTakeOver) throw refusal;
+    if (isForeign && !refusal.mayTakeOver) throw refusal;
     await this.#life.until(() => this.#session === undefined, timeoutMs);
     this.#takesOver = true;
     this.#life.changed();
@@ -230,7 +232,8 @@ export class Archiver implements HostedArchiver {
   }
 
   async #look(client: Client): Promise<void> {
-    this.host.announce();
+    const { url, isDirectory } = this.parts.archive.store;
+    this.host.announce(isDirectory && this.#report.status().cut > 0 ? url : undefined);
     this.#seenRing = await client.ring({ timeoutMs: POLL_MS }).catch(() => this.#seenRing);
     this.#life.changed();
   }

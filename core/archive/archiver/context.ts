@@ -45,6 +45,17 @@ export class MovedHead extends KvError {
   }
 }
 
+/** The error for a directory that has had the archive, and is empty now. */
+export class EmptyDirectory extends KvError {
+  constructor(url: string) {
+    super(
+      "unavailable",
+      `the directory ${url} has had the archive, and is empty now: mount its volume. ` +
+        "If the archive is gone for good, run kv archive take-over to begin a new one",
+    );
+  }
+}
+
 /** What the status says of a store that has lost its newest objects. */
 export const SWAPPED = "the store lacks objects that it has just taken, as after a mount or an unmount. " +
   "kv continues the archive that it finds there now";

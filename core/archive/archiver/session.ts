@@ -1,7 +1,7 @@
 /** One session of an archiver: from reading the head until another process moves it. It decides who may write. */
 
 import { Appender } from "./appender.ts";
-import { ForeignHistory, MovedHead, type SessionContext, SWAPPED } from "./context.ts";
+import { EmptyDirectory, ForeignHistory, MovedHead, type SessionContext, SWAPPED } from "./context.ts";
 import { type Head, headNumberOf, readHead } from "./head.ts";
 import { type Beginning, type QueuedRound, Recorder, type Wish } from "./recorder.ts";
 import { Upkeep } from "./upkeep.ts";
@@ -66,11 +66,14 @@ export class Session implements Disposable {
    * Opens a session by reading the end of the archive's log, and writes nothing. With `takesOver`, the session does not
    * continue the archive's history, but begins a new one in the same log.
    *
-   * @throws ForeignHistory
+   * @throws ForeignHistory, EmptyDirectory
    */
   static async open(context: SessionContext, experience: Experience, takesOver: boolean): Promise<Session> {
     const { archive, clock, report, ring, storeClock } = context;
     const head = await readHead(archive, ring().clusterId, takesOver);
+    const { url, isDirectory } = archive.store;
+    const hasHadCut = report.status().cut > 0 || ring().archiving?.directory === url;
+    if (head === undefined && isDirectory && hasHadCut && !takesOver) throw new EmptyDirectory(url);
     experience.firstHead ??= head?.header.hash ?? "";
     if (experience.isCopy && !takesOver) throw copyRefusal();
     await storeClock.read();

@@ -26,6 +26,7 @@ export interface DirectoryWorld {
  * name is taken. The directory itself is never created: it may be a mount that is missing.
  */
 export class DirectoryStore implements Store {
+  readonly isDirectory = true;
   readonly #files: SharedFiles;
   /** The last directory that this store has made durable, with its parents. */
   #durable: string | undefined;

@@ -29,6 +29,8 @@ export class ColdObject extends KvError {
 export interface Store {
   /** The store's location, as the user has named it. It contains no secret. */
   readonly url: string;
+  /** Whether the store is a directory. While its volume is not mounted, an empty one may stand in its place. */
+  readonly isDirectory?: boolean;
   /**
    * Creates the object durably, unless it exists. After a rejection it may exist or not. False may also mean that an
    * earlier attempt of this very call has created it, so the caller must read the object and compare.

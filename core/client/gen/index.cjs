@@ -3633,13 +3633,17 @@ var FinalExport = {
 };
 function createBaseArchiving() {
   return {
-    seal: void 0
+    seal: void 0,
+    directory: void 0
   };
 }
 var Archiving = {
   encode(message, writer = new Writer()) {
     if (message.seal !== void 0) {
       writer.uint32(8).uint64(message.seal);
+    }
+    if (message.directory !== void 0) {
+      writer.uint32(18).string(message.directory);
     }
     return writer;
   },
@@ -3657,6 +3661,13 @@ var Archiving = {
           message.seal = reader.uint64();
           continue;
         }
+        case 2: {
+          if (tag !== 18) {
+            break;
+          }
+          message.directory = reader.string();
+          continue;
+        }
       }
       reader.skip(tag);
     }
@@ -3665,13 +3676,17 @@ var Archiving = {
   },
   fromJSON(object) {
     return {
-      seal: isSet(object.seal) ? globalThis.Number(object.seal) : void 0
+      seal: isSet(object.seal) ? globalThis.Number(object.seal) : void 0,
+      directory: isSet(object.directory) ? globalThis.String(object.directory) : void 0
     };
   },
   toJSON(message) {
     const obj = {};
     if (message.seal !== void 0) {
       obj.seal = Math.round(message.seal);
+    }
+    if (message.directory !== void 0) {
+      obj.directory = message.directory;
     }
     return obj;
   }
@@ -17110,6 +17125,18 @@ var Waiter = class {
   }
 };
 
+// core/ring/archiving.ts
+function definedFieldsOf({ seal, directory }) {
+  return {
+    ...seal !== void 0 && {
+      seal
+    },
+    ...directory !== void 0 && {
+      directory
+    }
+  };
+}
+
 // core/ring/login_history.ts
 var EMPTY2 = {
   users: [],
@@ -17202,7 +17229,7 @@ function ringFromMessage(message) {
       versionsAbove
     },
     ...archiving && {
-      archiving: archiving.seal === void 0 ? {} : archiving
+      archiving: definedFieldsOf(archiving)
     },
     ...finalExport && {
       finalExport

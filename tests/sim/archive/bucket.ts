@@ -44,6 +44,8 @@ export class Bucket {
     /** It says that it has created an object that it had already. */
     ignoresConditions: false,
   };
+  /** Whether it passes for a directory, in which an archiver begins no second archive. */
+  isDirectory = false;
   /** How far its clock is ahead of the true time. */
   aheadMs = 0;
   /** It takes no object beyond this size of all. */
@@ -118,8 +120,12 @@ export class Bucket {
           else reply(() => resolve(result));
         });
       });
+    const isDirectory = () => this.isDirectory;
     return {
       url: present.url,
+      get isDirectory() {
+        return isDirectory();
+      },
       create: (name, content) => request("create", name, () => this.#create(name, content)),
       get: (name, bytesMax) => request("get", name, () => present.get(name, bytesMax)),
       list: (prefix, after, limit) => request("list", prefix, () => present.list(prefix, after, limit)),

@@ -108,6 +108,13 @@ const RECOVERY = [
     "",
     "it passes for the head",
   ]]),
+  ...foundBy("recovery", "no second archive", [[
+    "a restart forgets that the directory had the archive",
+    "archive/archiver/session.ts",
+    " || ring().archiving?.directory === url",
+    "",
+    "a bare mount point gets a second archive",
+  ]]),
   ...foundBy("recovery", "late mount", [[
     "a successful write is proof",
     "archive/archiver/appender.ts",

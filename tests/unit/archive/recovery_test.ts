@@ -6,6 +6,7 @@ import { logName, manifestName, partName } from "../../../core/archive/format/na
 import { holesIn } from "../../../core/archive/inspection/holes.ts";
 import { Archive } from "../../../core/archive/reading/archive.ts";
 import { checkIsUsable } from "../../../core/archive/restore/founding.ts";
+import { PROBE } from "../../../core/archive/store/probe.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { isArchiveHealthy } from "../../../core/ring/archiving.ts";
 import { catalogOf, restoreLast } from "../../sim/archive/audit.ts";
@@ -41,6 +42,37 @@ Deno.test("after a late mount the archiver rejoins the real archive, and says so
   await scene.mark();
   assertEquals((await restoreLast(scene)).get("0 key")?.value, "after the mount");
   assertMatch(production.status!.loss, /as after a mount/);
+});
+
+for (const when of ["while the archiver runs", "before a restart"]) {
+  Deno.test(`a directory that is unmounted ${when} gets no second archive`, async () => {
+    const { scene, production, bucket, put, restart } = await archived({ limits: NO_UPKEEP });
+    bucket.isDirectory = true;
+    await scene.pass(1000);
+    if (when === "before a restart") await scene.finish(production.activeMaster.program!.stopArchiver());
+    const mount = bucket.unmount();
+    if (when === "before a restart") await restart("kill");
+    await put("key", "meanwhile");
+    await scene.until(
+      "the status says why",
+      () => /is empty now: mount/.test(production.status?.trouble ?? ""),
+    );
+    assertEquals([...bucket.present.objects.keys()].filter((name) => name !== PROBE), []);
+    mount();
+    await scene.mark();
+    assertEquals((await restoreLast(scene)).get("0 key")?.value, "meanwhile");
+  });
+}
+
+Deno.test("a take-over begins a new archive in a directory that was emptied", async () => {
+  const { scene, production, bucket, put } = await archived({ limits: NO_UPKEEP });
+  bucket.isDirectory = true;
+  bucket.unmount();
+  await put("key", "value");
+  await scene.until("the status says why", () => /is empty now: mount/.test(production.status!.trouble));
+  await scene.finish(production.client.admin.archive({ action: "take-over" }));
+  await scene.mark();
+  assertEquals((await restoreLast(scene)).get("0 key")?.value, "value");
 });
 
 for (const how of ["emptied", "halved", "cold"] as const) {

@@ -428,7 +428,11 @@ export interface FinalExport {
 
 export interface Archiving {
   /** Present while a final mark makes all owners refuse writes. Each sealing has another number. */
-  seal?: number | undefined;
+  seal?:
+    | number
+    | undefined;
+  /** From level 10: the directory in which the archive last had a cut. If that is empty, its volume is not mounted. */
+  directory?: string | undefined;
 }
 
 function createBaseNodeRef(): NodeRef {
@@ -3168,13 +3172,16 @@ export const FinalExport: MessageFns<FinalExport> = {
 };
 
 function createBaseArchiving(): Archiving {
-  return { seal: undefined };
+  return { seal: undefined, directory: undefined };
 }
 
 export const Archiving: MessageFns<Archiving> = {
   encode(message: Archiving, writer: wire.Writer = new wire.Writer()): wire.Writer {
     if (message.seal !== undefined) {
       writer.uint32(8).uint64(message.seal);
+    }
+    if (message.directory !== undefined) {
+      writer.uint32(18).string(message.directory);
     }
     return writer;
   },
@@ -3194,6 +3201,14 @@ export const Archiving: MessageFns<Archiving> = {
           message.seal = reader.uint64();
           continue;
         }
+        case 2: {
+          if (tag !== 18) {
+            break;
+          }
+
+          message.directory = reader.string();
+          continue;
+        }
       }
       reader.skip(tag);
     }
@@ -3202,13 +3217,19 @@ export const Archiving: MessageFns<Archiving> = {
   },
 
   fromJSON(object: any): Archiving {
-    return { seal: isSet(object.seal) ? globalThis.Number(object.seal) : undefined };
+    return {
+      seal: isSet(object.seal) ? globalThis.Number(object.seal) : undefined,
+      directory: isSet(object.directory) ? globalThis.String(object.directory) : undefined,
+    };
   },
 
   toJSON(message: Archiving): unknown {
     const obj: any = {};
     if (message.seal !== undefined) {
       obj.seal = Math.round(message.seal);
+    }
+    if (message.directory !== undefined) {
+      obj.directory = message.directory;
     }
     return obj;
   },
