@@ -4,8 +4,8 @@ import type { LoadOptions } from "./options.ts";
 import type { Client } from "../../core/client/api.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { systemClock } from "../../core/platform/system.ts";
-import { limitForMasters, NO_MAXMEMORY } from "../../core/ring/maxmemory.ts";
-import { fitMaxmemory, usedBytesOf } from "../../core/router/maxmemory.ts";
+import { hasUnfinishedLoad, limitForMasters, NO_MAXMEMORY } from "../../core/ring/maxmemory.ts";
+import { fitMaxmemory, LoadLease } from "../../core/router/maxmemory.ts";
 
 export interface Load {
   /** True if the load brings all data of a Redis or of a backup, which fitted the memory limit there. */
@@ -18,7 +18,7 @@ export interface Load {
 
 /**
  * Runs `write`, which imports or restores keys, and makes room for them under `maxmemory`. If they will be the
- * cluster's only keys, `maxmemory` is lifted meanwhile, and afterwards raised as far as they need. Otherwise it applies
+ * cluster's only keys, `maxmemory` is suspended meanwhile, and afterwards raised as far as they need. Otherwise it applies
  * as to any write, and evictions are reported.
  */
 export async function withRoom(
@@ -27,45 +27,37 @@ export async function withRoom(
   { isWhole, redisBytes, masterLimits = [] }: Load,
   write: () => Promise<void>,
 ): Promise<void> {
-  const { maxmemory = NO_MAXMEMORY } = await client.ring();
-  // An interrupted load leaves the limit lifted.
+  const ring = await client.ring();
+  const { maxmemory = NO_MAXMEMORY } = ring;
   const bytes = maxmemory.bytes || maxmemory.raisedFrom;
   if (bytes === undefined) return await write();
-  const isStillLifted = maxmemory.bytes === 0;
-  const takesAll = isWhole && (isStillLifted || replaces || await isEmpty(client));
-  const liftedAt = takesAll ? await lift(client, maxmemory.raisedFrom ?? bytes) : undefined;
-  const { setting, warning } = limitForMasters({ ...maxmemory, bytes }, masterLimits, liftedAt !== undefined);
+  const parts = { client, clock: systemClock };
+  using lease = new LoadLease(parts);
+  const takesAll = isWhole && (hasUnfinishedLoad(ring) || replaces || await isEmpty(client));
+  const isSuspended = takesAll && await lease.take();
+  const { setting, warning } = limitForMasters({ ...maxmemory, bytes }, masterLimits, isSuspended);
   if (warning !== undefined) io.err(`warning: ${warning}`);
-  if (liftedAt !== undefined) {
-    io.err("maxmemory is lifted until all keys are loaded");
-    await write();
-    const ring = await client.ring();
-    const isSetAnew = ring.version > liftedAt && ring.maxmemory?.bytes !== 0;
-    if (isSetAnew) return;
-    const said = await fitMaxmemory({ client, clock: systemClock }, setting, redisBytes?.());
-    return io.err(said === undefined ? "maxmemory holds again" : `warning: ${said}`);
-  }
+  if (isSuspended) io.err("maxmemory is suspended until all keys are loaded");
   const evictedBefore = await evictedKeys(client);
   await write();
+  if (isSuspended && (await client.ring()).maxmemory?.bytes === maxmemory.bytes) {
+    const said = await fitMaxmemory(parts, setting, redisBytes?.());
+    io.err(said === undefined ? "maxmemory holds again" : `warning: ${said}`);
+  }
   const evicted = await evictedKeys(client) - evictedBefore;
+  if (!isSuspended) {
+    if (evicted > 0) {
+      io.err(`warning: maxmemory is reached, so at least ${evicted} keys were evicted meanwhile`);
+    }
+    return;
+  }
   if (evicted > 0) {
-    io.err(`warning: maxmemory is reached, so at least ${evicted} keys were evicted meanwhile`);
+    throw new KvError(
+      "unavailable",
+      `the suspension of maxmemory could not be renewed in time, so at least ${evicted} keys were evicted`,
+    );
   }
-}
-
-/**
- * Lifts `maxmemory`. Resolves with the version of the ring that has no limit, or undefined if the user may not change
- * it.
- */
-async function lift(client: Client, raisedFrom: number): Promise<number | undefined> {
-  try {
-    const { version } = await client.admin.setMaxmemory({ bytes: 0, raisedFrom });
-    await usedBytesOf({ client, clock: systemClock }, version);
-    return version;
-  } catch (error) {
-    if (error instanceof KvError && error.code === "forbidden") return undefined;
-    throw error;
-  }
+  await lease.release();
 }
 
 async function isEmpty(client: Client): Promise<boolean> {

@@ -114,7 +114,7 @@ function usageOf(view: ClusterView, ref: NodeRef): string {
   return `${size(memoryBytes)} of ${size(memoryBytesMax)} are in use`;
 }
 
-/** A note while an import or a restore has lifted `maxmemory`. One that was interrupted leaves it so. */
+/** A note on a ring in which an interrupted import or restore of 0.9 has left `maxmemory` lifted. */
 export function liftedMaxmemory({ ring: { maxmemory } }: ClusterView): string[] {
   if (maxmemory?.bytes !== 0 || maxmemory.raisedFrom === undefined) return [];
   return [

@@ -64,6 +64,16 @@ export function withMaxmemoryAt(ring: Ring, change: SetMaxmemoryRequest, nowMs: 
 export const MAXMEMORY_SUSPENDED = "kv-maxmemory-suspended";
 /** How long `maxmemory` stays suspended after each renewal. That outlasts a failover of the master. */
 export const SUSPENSION_MS = 20_000;
+export const SUSPENSION_RENEWAL_MS = SUSPENSION_MS / 5;
+
+/**
+ * Whether a load has suspended `maxmemory`, and has not finished, and no CONFIG SET has followed. A load of 0.9 has left
+ * the limit at 0 instead.
+ */
+export function hasUnfinishedLoad({ maxmemory = NO_MAXMEMORY, maxmemorySuspendedAtMs }: Ring): boolean {
+  if (maxmemory.bytes === 0) return maxmemory.raisedFrom !== undefined;
+  return (maxmemorySuspendedAtMs ?? 0) > (maxmemory.setAtMs ?? 0);
+}
 
 /** Returns the ring with the suspension of its limit renewed or ended. */
 export function withSuspension(ring: Ring, isSuspended: boolean, nowMs: number): Ring {

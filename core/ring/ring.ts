@@ -51,7 +51,7 @@ export interface Ring {
   readonly formerPrimary?: string | undefined;
   /** After a restore, new writes get versions above this one. It never decreases. Absent means 0. */
   readonly versionsAbove?: number;
-  /** When an export has last suspended `maxmemory`, unless it has ended that. See `SUSPENSION_MS`. */
+  /** When a load or an export has last suspended `maxmemory`, unless it has ended that. See `SUSPENSION_MS`. */
   readonly maxmemorySuspendedAtMs?: number | undefined;
   /** Redis' `maxmemory` and its eviction policy. The field is absent until they are first set. */
   readonly maxmemory?: Maxmemory;

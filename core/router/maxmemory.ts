@@ -2,8 +2,10 @@
 
 import type { Client } from "../client/api.ts";
 import { KvError } from "../platform/errors.ts";
-import type { Clock } from "../platform/ports.ts";
-import { limitThatFits, raisedTo, raiseText } from "../ring/maxmemory.ts";
+import type { Cancel, Clock } from "../platform/ports.ts";
+import { Serial } from "../platform/serial.ts";
+import { limitThatFits, raisedTo, raiseText, SUSPENSION_RENEWAL_MS } from "../ring/maxmemory.ts";
+import type { Ring } from "../ring/ring.ts";
 import type { Maxmemory } from "../../proto/gen/kv/v1/ring.ts";
 
 /** How long to wait for all owners to report their memory use. It is long enough for a failover. */
@@ -48,4 +50,49 @@ export async function fitMaxmemory(
   const fitted = raisedTo(setting, needed);
   await parts.client.admin.setMaxmemory({ bytes: fitted.bytes, raisedFrom: fitted.raisedFrom });
   return raiseText(fitted);
+}
+
+/** Suspends `maxmemory` for a load, under a lease. However the load ends, the limit holds again once that runs out. */
+export class LoadLease implements Disposable {
+  readonly #requests = new Serial();
+  #cancelRenewals: Cancel | undefined;
+
+  constructor(private readonly parts: Parts) {}
+
+  /** Takes the lease, and keeps renewing it. Resolves once all owners know, or with false if the user may not take it. */
+  async take(): Promise<boolean> {
+    try {
+      const { version } = await this.#send(true);
+      this.#cancelRenewals = this.parts.clock.every(SUSPENSION_RENEWAL_MS, () => void this.#attempt(true));
+      await usedBytesOf(this.parts, version);
+      return true;
+    } catch (error) {
+      if (error instanceof KvError && error.code === "forbidden") return false;
+      throw error;
+    }
+  }
+
+  /** Ends the lease of a load that is complete. */
+  async release(): Promise<void> {
+    this.#cancelRenewals?.();
+    await this.#attempt(false);
+  }
+
+  /** Lets the lease run out. Unless it was released, its time stays in the ring, as the mark of an unfinished load. */
+  [Symbol.dispose](): void {
+    this.#cancelRenewals?.();
+  }
+
+  /** A failure needs no report: another renewal follows, and the lease ends by itself. */
+  async #attempt(isSuspended: boolean): Promise<void> {
+    try {
+      await this.#send(isSuspended);
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+    }
+  }
+
+  #send(isSuspended: boolean): Promise<Ring> {
+    return this.#requests.run(() => this.parts.client.admin.setMaxmemory({ isSuspended }));
+  }
 }

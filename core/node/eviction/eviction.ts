@@ -35,7 +35,7 @@ const RETRY_MS = 20;
 /** The longest that a report of this node's usage waits for its expired keys to be deleted. Those who ask wait longer. */
 const SWEPT_MS_MAX = 150;
 
-const SUSPENDED = "maxmemory is suspended while kv export copies to this cluster";
+const SUSPENDED = "maxmemory is suspended while keys are loaded or copied into this cluster";
 const AT_MAXMEMORY = "keys are being evicted, because the data have reached maxmemory";
 const AT_BUDGET =
   "keys are being evicted below maxmemory, because this node's memory budget is nearly used up; " +

@@ -1,4 +1,4 @@
-/** One node's view of the lease under which an export suspends `maxmemory`. See README.md. */
+/** One node's view of the lease under which a load or an export suspends `maxmemory`. See README.md. */
 
 import type { Cancel, Clock } from "../../platform/ports.ts";
 import { SUSPENSION_MS } from "../../ring/maxmemory.ts";

@@ -9,11 +9,10 @@ import type { Cancel } from "../../platform/ports.ts";
 import { duration } from "../../platform/quantities.ts";
 import { Serial } from "../../platform/serial.ts";
 import { systemClock } from "../../platform/system.ts";
-import { MAXMEMORY_SUSPENDED, SUSPENSION_MS } from "../../ring/maxmemory.ts";
+import { MAXMEMORY_SUSPENDED, SUSPENSION_MS, SUSPENSION_RENEWAL_MS } from "../../ring/maxmemory.ts";
 
-const RENEW_MS = SUSPENSION_MS / 5;
 /** A renewal that gets no reply leaves time for another. */
-const SILENCE_MS = 2 * RENEW_MS;
+const SILENCE_MS = 2 * SUSPENSION_RENEWAL_MS;
 /** The export does not wait longer to end the lease, since that runs out by itself. */
 const RELEASE_MS = 3000;
 
@@ -69,7 +68,7 @@ export class LimitLease implements AsyncDisposable {
     }
     if (this.#isOver) return;
     this.#cancelRenewal?.();
-    this.#cancelRenewal = systemClock.after(RENEW_MS, () => void this.hold());
+    this.#cancelRenewal = systemClock.after(SUSPENSION_RENEWAL_MS, () => void this.hold());
   }
 
   async #report(error: KvError): Promise<void> {

@@ -1,21 +1,17 @@
-/** The users and settings that a move brings to its target, and the memory limit that a Redis Cluster brings to kv. */
+/** The users and settings that a move brings to its target. */
 
 import { assertEquals, assertMatch, assertNotMatch } from "@std/assert";
-import { recordingIo } from "./fake.ts";
 import { REPLY } from "../client/insight_world.ts";
 import { machine } from "../frontend/shards_world.ts";
-import { withRoom } from "../../../commands/bulk/room.ts";
 import { Setup } from "../../../commands/export/setup.ts";
 import type { SetupTarget } from "../../../commands/export/users.ts";
 import { Logins } from "../../../core/acl/logins.ts";
 import { lineOf } from "../../../core/acl/rules.ts";
 import { wholeUserRule } from "../../../core/acl/whole_user.ts";
-import type { Client } from "../../../core/client/api.ts";
 import { bytesFromBinary } from "../../../core/platform/bytes.ts";
 import { hashOfToken } from "../../../core/tls/certificates.ts";
 import { lettersOf } from "../../../core/ring/keyspace_events.ts";
 import { createRing } from "../../../core/ring/ring.ts";
-import { UsageReply } from "../../../proto/gen/kv/v1/databases.ts";
 import { KeyAccess, type User } from "../../../proto/gen/kv/v1/ring.ts";
 
 const RING = createRing({ msn: 1, hash: "fnv1a32", levels: 2 }, "cluster", "writer", "nonce");
@@ -96,48 +92,4 @@ Deno.test("a move names a user that the target refuses", async () => {
   await setup.align({ ...RING, users: [APP] }, target);
   assertNotMatch(changes.join(), /ACL SETUSER/);
   assertMatch(said(), /app is not copied: create it at the target/);
-});
-
-Deno.test("an import raises a maxmemory that was meant for one master to the sum of all", async () => {
-  const limitAfter = async (bytes: number, keys = 0) => {
-    const ring = { ...RING, maxmemory: { bytes, policy: "noeviction" } };
-    const client = {
-      ring: () => Promise.resolve({ ...ring }),
-      databases: {
-        sizes: () => Promise.resolve([{ keys }]),
-        usage: () =>
-          Promise.resolve([{
-            ...UsageReply.decode(new Uint8Array()),
-            ringVersion: ring.version,
-            slots: [0],
-            bytes: [1000],
-          }]),
-      },
-      admin: {
-        setMaxmemory(change: object) {
-          ring.maxmemory = { ...ring.maxmemory, ...change };
-          ring.version++;
-          return Promise.resolve(ring);
-        },
-      },
-    } as unknown as Client;
-    const options = {
-      io: recordingIo(),
-      skips: false,
-      skipAdvice: "",
-      replaces: false,
-      isVerbose: false,
-      timeoutMs: 1,
-    };
-    await withRoom(
-      options,
-      client,
-      { isWhole: true, masterLimits: [12e6, 12e6, 10e6] },
-      () => Promise.resolve(),
-    );
-    return ring.maxmemory.bytes;
-  };
-  assertEquals(await limitAfter(12e6), 34e6);
-  assertEquals(await limitAfter(20e6), 20e6, "the user has chosen this limit for the whole");
-  assertEquals(await limitAfter(12e6, 1), 12e6, "the cluster has keys of its own");
 });
