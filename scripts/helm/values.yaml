@@ -39,6 +39,8 @@ announceReplicas: false
 # With leased, reads save a round trip, but rely on clocks. With followers, every pod also serves reads from its own
 # replica. See commands/manual/tasks/read-from-replicas.md.
 reads: confirmed
+# Needed beside reads: leased, since --reuse-values may bring that along from an older chart, where it was the default.
+allowLeasedReads: false
 # Tells clients such as Valkey GLIDE each pod's zone. It is the pod's label topology.kubernetes.io/zone, which Kubernetes
 # copies from the node from version 1.35 on. A pod without that label announces no zone.
 announceZones: false

@@ -18,6 +18,9 @@
 {{- if not (or (include "kv.needsLogin" .) $values.allowNoPassword) }}
 {{- fail "without a password, whoever reaches the pods could read and change the data. Store one in a Secret, and name that in passwordSecret. To do without, set allowNoPassword=true" }}
 {{- end }}
+{{- if and (eq $values.reads "leased") (not $values.allowLeasedReads) }}
+{{- fail "reads is leased, so a paused pod could return an old value. --reuse-values keeps that from an older chart: set reads=confirmed. To rely on clocks, set allowLeasedReads=true" }}
+{{- end }}
 {{- if hasKey $values.users "default" }}{{ fail "users cannot have the user default: its password is that of passwordSecret" }}{{ end }}
 {{- range $name, $user := $values.users }}
 {{- if regexMatch "^[.-]|/" $name }}{{ fail (printf "the user %q cannot begin with a dot or a dash, or have a slash" $name) }}{{ end }}

@@ -10,6 +10,7 @@ allowNoPassword: false
 users: {}
 tlsTransition: false
 reads: confirmed
+allowLeasedReads: false
 announceZones: false
 config: ""
 affinity: {}

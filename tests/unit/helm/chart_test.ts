@@ -87,6 +87,7 @@ Deno.test("chart: wrong types and contradictions are refused", needs("helm"), ()
     [{ "service.type": "Public" }, "type"],
     [{ "service.trafficDistribution": "Near" }, "trafficDistribution"],
     [{ reads: "replicas" }, "reads"],
+    [{ reads: "leased" }, "set reads=confirmed"],
     [{ fullnameOverride: "Cache" }, "fullnameOverride"],
     [{ fullnameOverride: "a".repeat(53) }, "52 characters"],
     [{ tlsTransition: true }, "needs tlsSecret"],
@@ -119,7 +120,6 @@ Deno.test("chart: the notes warn of a missing password, and of ignored values", 
   }
   assertNotMatch(notes({ args: ["--maxmemory", 1], config: "# requirepass >x" }), /seems to have/);
   assertNotMatch(notes({ passwordSecret: "kv" }, "--is-upgrade"), /Warning|delete pod/);
-  assertMatch(notes({ reads: "leased" }, "--is-upgrade"), /Warning: reads is leased/);
   assertMatch(
     notes({ passwordSecrets: "kv" }, "--is-upgrade"),
     /Warning: .* ignores them: passwordSecrets\./,
@@ -244,6 +244,7 @@ Deno.test("chart: zones are a preference, and own rules of placement are added",
 
 Deno.test("chart: reads stay in the client's zone only on request", needs("helm"), () => {
   assertNotMatch(JSON.stringify(render({})), /--reads|availability-zone|POD_ZONE|trafficDistribution/);
+  assertMatch(JSON.stringify(render({ reads: "leased", allowLeasedReads: true })), /--reads=leased/);
   const objects = render({
     "reads": "followers",
     "announceZones": true,
