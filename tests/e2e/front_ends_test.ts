@@ -10,7 +10,7 @@ import { portOf } from "./redis/programs.ts";
 
 const connect = (address: string) => Connection.open(Number(portOf(address)));
 
-/** A front end that is slow to answer is left out, so each question may need repeating. */
+/** A front end that is slow to answer may be left out, so each question may need repeating. */
 function replies(address: string, commands: string, pattern: RegExp) {
   return settles(commands, async () => assertMatch(await ask(address, ...commands.split("; ")), pattern));
 }

@@ -18,7 +18,7 @@ import type { NamedClient } from "../../../proto/gen/kv/v1/redis.ts";
 import { DELAY_MS_MAX } from "../limits.ts";
 import { BRIEFLY, unlessUnavailable } from "./maxmemory.ts";
 import { WritePause } from "../pause.ts";
-import { askOthers, type FrontEndPart } from "../other_front_ends.ts";
+import { askOthers, changeAtOthers, countAtOthers, type FrontEndPart } from "../other_front_ends.ts";
 import { lineOf, userOf } from "../client_line.ts";
 
 type Filter = (other: ClientSession) => boolean;
@@ -134,10 +134,6 @@ function killAmong(victims: readonly ClientSession[], words: Args, killer?: Clie
   return victims.map(({ id }) => `${id}`);
 }
 
-async function countAtPeers(session: ClientSession, title: string, words: Args): Promise<number> {
-  return (await askOthers(session, title, words)).flatMap(({ items }) => items).length;
-}
-
 async function kill(session: ClientSession, args: Args): Promise<Reply> {
   const isOldForm = args.length === 3;
   const words = isOldForm ? ["addr", args[2]!, "skipme", "no"] : args.slice(2);
@@ -151,8 +147,10 @@ async function kill(session: ClientSession, args: Args): Promise<Reply> {
   }
   const own = killAmong(visibleTo(session), words, session).length;
   // An address such as 127.0.0.1:50000 may also be in use on another machine.
-  const isDone = own > 0 && hasFilter(/^(id|addr)$/i);
-  const count = isDone ? own : own + await countAtPeers(session, "client|kill", words);
+  const namesOne = hasFilter(/^(id|addr)$/i);
+  const count = own > 0 && namesOne
+    ? own
+    : own + await countAtOthers(session, "client|kill", words, namesOne);
   if (isOldForm && count === 0) throw new CommandError("ERR No such client");
   return isOldForm ? OK : count;
 }
@@ -168,7 +166,8 @@ function unblockAmong(sessions: readonly ClientSession[], [word = "", reason = "
 
 function unblock(session: ClientSession, [, , ...words]: Args): Reply | Promise<Reply> {
   if (words.length > 2) throw syntaxError();
-  return unblockAmong(visibleTo(session), words).length || countAtPeers(session, "client|unblock", words);
+  return unblockAmong(visibleTo(session), words).length ||
+    countAtOthers(session, "client|unblock", words, true);
 }
 
 function sessionsOf({ sessions }: Server, user: string): ClientSession[] {
@@ -218,7 +217,7 @@ async function pause(session: ClientSession, [, , ...words]: Args): Promise<Repl
   if (words.length > 2) throw syntaxError();
   const durationMs = pauseAt(session.server, words);
   await Promise.all([
-    askOthers(session, "client|pause", words),
+    changeAtOthers(session, "client|pause", words),
     durationMs > 0 && pauseExpiry(session, durationMs),
   ]);
   return OK;
@@ -226,7 +225,7 @@ async function pause(session: ClientSession, [, , ...words]: Args): Promise<Repl
 
 async function unpause(session: ClientSession): Promise<Reply> {
   session.server.unpause();
-  await Promise.all([askOthers(session, "client|unpause", []), pauseExpiry(session, 0)]);
+  await Promise.all([changeAtOthers(session, "client|unpause", []), pauseExpiry(session, 0)]);
   return OK;
 }
 

@@ -15,7 +15,7 @@ import {
   type Scope,
   SPELLINGS,
 } from "../config/parameters.ts";
-import { askOthers, type FrontEndPart } from "../other_front_ends.ts";
+import { askOthers, changeAtOthers, type FrontEndPart } from "../other_front_ends.ts";
 import type { ClientSession, Server, SessionCommand } from "../session.ts";
 import { PATIENTLY } from "../diagnosis/last_usage.ts";
 import {
@@ -199,7 +199,10 @@ async function set(session: ClientSession, args: Args): Promise<Reply> {
     if (caveat !== undefined) log("warn", `CONFIG SET ${name}: ${caveat}`, {});
   }
   const shared = changes.filter(({ name }) => SHARED_SCOPES.includes(parameterOf(name).scope));
-  await Promise.all(shared.map(({ name, word }) => askOthers(session, "config|set", [name, word])));
+  await Promise.all(shared.map(({ name, word }) => {
+    const tell = parameterOf(name).scope === "no-effect" ? askOthers : changeAtOthers;
+    return tell(session, "config|set", [name, word]);
+  }));
   return OK;
 }
 
@@ -238,12 +241,15 @@ async function rewrite(session: ClientSession): Promise<Reply> {
 export const CONFIG_PARTS: Readonly<Record<string, FrontEndPart>> = {
   "config|set"(server, _, [spelling = "", word = ""]) {
     const name = SPELLINGS.get(spelling);
-    if (name === undefined || !SHARED_SCOPES.includes(parameterOf(name).scope)) return [];
+    if (name === undefined || !SHARED_SCOPES.includes(parameterOf(name).scope)) {
+      throw failure(spelling, "not shared between front ends");
+    }
     const value = valueOf(server, name, word);
     const changes = { [name]: value };
-    if (value !== undefined && server.parameters.objectionTo(changes) === undefined) {
-      server.parameters.set(changes);
+    if (value === undefined || server.parameters.objectionTo(changes) !== undefined) {
+      throw failure(spelling, "not valid at this front end");
     }
+    server.parameters.set(changes);
     return [];
   },
   "config|resetstat"(server, _, [expired = "", evicted = "", fields = "0", times = ""]) {

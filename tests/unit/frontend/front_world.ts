@@ -19,7 +19,7 @@ import { ParameterStore } from "../../../core/frontend/config/store.ts";
 import { FrontEnd } from "../../../core/frontend/front_end.ts";
 import type { Limits } from "../../../core/frontend/limits.ts";
 import type { ProcessFacts } from "../../../core/frontend/session.ts";
-import type { Completion, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
+import type { Attendance, Completion, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
 import type { UsageReply } from "../../../proto/gen/kv/v1/databases.ts";
 
 /** A command as an array of bulk strings. */
@@ -146,6 +146,8 @@ export class FrontWorld {
   /** The replies of the owners. */
   usage: Partial<UsageReply>[] = [];
   isDown = false;
+  /** Plays the other front ends. */
+  survey = (): Promise<Attendance[]> => Promise.resolve([]);
   frontEnd!: FrontEnd;
   #accept!: Parameters<Sockets["listen"]>[1];
   #ports = 1000;
@@ -225,7 +227,7 @@ export class FrontWorld {
       name,
       isAdmin,
       rights: new Permissions({ name, admin: isAdmin, tokenHash: "", rules: [] }),
-      backend: { open, namedClients: () => Promise.resolve([]), survey: () => Promise.resolve([]) },
+      backend: { open, namedClients: () => Promise.resolve([]), survey: () => this.survey() },
       client,
     } as unknown as Account;
   }
