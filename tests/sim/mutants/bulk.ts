@@ -2,6 +2,23 @@
 
 import { type Mutant, mutantsOf } from "./mutant.ts";
 
+const OF_LUA_MEMORY = mutantsOf("core/lua", { test: "tests/unit/lua/machine_test.ts" }, [
+  [
+    "Lua's C stack is not cleared",
+    "metering.ts",
+    "insertCode(reader.at, noteStack);",
+    "void noteStack;",
+    "a bug in Lua shows a script the data of another",
+  ],
+  [
+    "Lua's long arguments are not cleared",
+    "state.ts",
+    "usesScratch(3 * length)",
+    "usesScratch(length)",
+    "a bug in Lua shows a script the data of another",
+  ],
+]);
+
 const OF_LUA = mutantsOf("core/lua", { test: "tests/unit/lua/patches_test.ts" }, [
   [
     "Lua hashes only some bytes of a long string",
@@ -115,6 +132,7 @@ const OF_FINISHED_RUNS = mutantsOf("core/txn", {
 
 export const BULK_MUTANTS: readonly Mutant[] = [
   ...OF_LUA,
+  ...OF_LUA_MEMORY,
   ...OF_METERING,
   ...OF_ALGEBRA,
   ...OF_CHANGES,
