@@ -45,8 +45,8 @@ An export that fails after its first line prints a count and exits with 5. kv im
 recognizes an export that is cut off, by spaces in its first and its last line.
 
 --format rdb prints a snapshot of one moment instead, with expiry times and function libraries, which
-Redis 7.0 and later load; with TTLs on hash fields, Redis 7.4. It needs the right to read all keys,
-and room for them in $TMPDIR.
+Redis 7.0 and later load; with TTLs on hash fields, Redis 7.4; with its features of streams,
+Redis 8.8. It needs the right to read all keys, and room for them in $TMPDIR.
 
 With a URL, as for kv import, it copies such a snapshot into an empty Redis, Valkey or other kv.
 --follow goes on with the keys that change, and prints "equal" when none is left. Ctrl-C or SIGTERM

@@ -24,18 +24,24 @@ export async function exportRdb(context: Context, { prefix, db }: Scope): Promis
   const bar = new Bar(io, 2 * total);
   const damaged = keyList(context);
   using scratch = new ScratchFile(openNameless);
-  const { keys, hasFieldTtls, hasIndexes, moduleTypes } = await writeRdb({
+  const { keys, oldestRedis, hasIndexes, moduleTypes } = await writeRdb({
     client,
     scratch,
     damaged,
-    warn: (text) => io.err(`warning: ${text}`),
     pacer: new Pacer(systemClock, SLICE_MS),
     isWanted: ({ space, key }) => space === (db ?? space) && prefix.every((byte, i) => key[i] === byte),
     selection: selectionOf({ prefix, db }),
     out: (bytes) => io.out(bytes),
     progress: (read, written) => bar.show(Math.min(read, total) + written, written || read),
   }).finally(() => bar.end());
-  if (hasFieldTtls) io.err("some hash fields have TTLs, so the file needs Redis 7.4 or later, or kv");
+  if (oldestRedis === "7.4") {
+    io.err("some hash fields have TTLs, so the file needs Redis 7.4 or later, or kv");
+  } else if (oldestRedis === "8.8") {
+    io.err(
+      "a stream has what older formats cannot hold, so the file needs Redis 8.8 or later, or kv. " +
+        "For another server, run kv export redis://HOST",
+    );
+  }
   for (const { noun } of moduleTypes) {
     io.err(`the file has a ${noun}, so it needs Redis 8, a Redis with the module for that type, or kv`);
   }

@@ -6,8 +6,6 @@ export interface SnapshotRequest {
   readonly client: Client;
   /** Whether the file has this key. It always has the function libraries. */
   readonly hasKey: (key: Uint8Array) => boolean;
-  /** Receives a warning for each key that the file cannot represent exactly. */
-  readonly warn: (text: string) => void;
   readonly signal?: AbortSignal;
 }
 
@@ -29,5 +27,5 @@ export interface DumpFile {
    * Replaces the file atomically and durably. Calls must not overlap. If another server had written the old file, it
    * resolves with the path at which that is kept.
    */
-  save(warn: SnapshotRequest["warn"], signal: AbortSignal): Promise<string | undefined>;
+  save(signal: AbortSignal): Promise<string | undefined>;
 }

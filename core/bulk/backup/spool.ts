@@ -62,6 +62,8 @@ export interface SlotRows {
 export class SnapshotBuffer implements SnapshotSink {
   /** Whether any hash so far had a TTL on a field. */
   hasFieldTtls = false;
+  /** Whether any key so far was a stream. */
+  hasStreams = false;
   /** The number of keys received so far. A key that has changed counts again. */
   keysRead = 0;
   readonly #slots = new Map<number, { readonly keys: Table; readonly pages: Table }>();
@@ -89,6 +91,7 @@ export class SnapshotBuffer implements SnapshotSink {
     const { space, key, value } = row;
     const code = codeOf(row);
     this.hasFieldTtls ||= hasDeadlines({ type: code as RowType, value });
+    this.hasStreams ||= row.type === "stream";
     this.#add(slot, space, key, encodeRowHead(row), value);
     if (space !== Space.Pages) this.progress(++this.keysRead);
   }

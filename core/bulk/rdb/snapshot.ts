@@ -5,17 +5,18 @@ import { RdbWriter } from "./writer.ts";
 import { checkWhole, firstDeadlineOf, savedLibraries, storedOf } from "../backup/saved_keys.ts";
 import { type SlotRows, SnapshotBuffer } from "../backup/spool.ts";
 import { isWhole, smallContentOf, storedParts } from "../collections/stored.ts";
-import type { Entry } from "../entry.ts";
 import { savedIndexes } from "../indexes.ts";
-import { KeyList, keyName } from "../key_list.ts";
+import type { KeyList } from "../key_list.ts";
 import type { ModuleType } from "../../keyspace/modules/module_type.ts";
 import { moduleTypeNamed } from "../../keyspace/modules/types.ts";
 import type { ScratchFile } from "../scratch_file.ts";
 import type { Selection } from "../selection.ts";
 import type { Client, SavedRow } from "../../client/api.ts";
 import { Space } from "../../keyspace/rows.ts";
-import { finished, type Steps } from "../../keyspace/steps.ts";
+import { needsExtendedEncoding } from "../../keyspace/serial/write_stream.ts";
+import { finished } from "../../keyspace/steps.ts";
 import { lacksId } from "../../keyspace/tree/collection.ts";
+import { FIELD_TTLS_VERSION, RDB_VERSION, RELEASES_VERSION } from "../../rdb/format.ts";
 
 /** The bytes of rows that are sorted in one step. */
 const SPOOL_BYTES = 4 << 20;
@@ -26,8 +27,6 @@ export interface RdbJob {
   readonly scratch: ScratchFile;
   /** Collects the damaged keys, which are left out. */
   readonly damaged: KeyList;
-  /** Receives a warning for each key that the file cannot represent exactly. */
-  readonly warn: (text: string) => void;
   readonly isWanted: (row: SavedRow) => boolean;
   /** What narrows `isWanted`, if the file must say so. */
   readonly selection?: Selection | undefined;
@@ -38,7 +37,8 @@ export interface RdbJob {
 
 export interface RdbSummary {
   readonly keys: number;
-  readonly hasFieldTtls: boolean;
+  /** The oldest Redis that loads the file. */
+  readonly oldestRedis: "7.0" | "7.4" | "8.8";
   /** Whether the file defines search indexes, which only kv reads. */
   readonly hasIndexes: boolean;
   /** The types in the file that a Redis has only from a module. */
@@ -51,10 +51,8 @@ export async function writeRdb(job: RdbJob): Promise<RdbSummary> {
   const functionRows: SavedRow[] = [];
   const spool = new SnapshotBuffer(scratch, (read) => progress?.(read, 0), SPOOL_BYTES);
   await client.snapshot(spool, { signal: pacer.signal });
-  const hasFieldTtls = spool.hasFieldTtls && await pacer.run(findFieldTtl(spool, slots, job));
-  const differing = new KeyList(job.warn, false);
-  const differs = ({ key, space }: Entry, how: string) => differing.add(keyName(key, space), how);
-  const writer = new RdbWriter(job.out, scratch, pacer.clock.wallMs(), hasFieldTtls, differs);
+  const version = await versionFor(job, spool, slots);
+  const writer = new RdbWriter(job.out, scratch, pacer.clock.wallMs(), version);
   const moduleTypes = new Set<ModuleType>();
   let keys = 0;
   for (let slot = 0; slot < slots; slot++) {
@@ -62,12 +60,14 @@ export async function writeRdb(job: RdbJob): Promise<RdbSummary> {
     for (const row of rows.keys()) {
       if (pacer.isDue) await pacer.pause();
       if (row.space === Space.System) functionRows.push(row);
-      else if (
-        isWanted(row) && (writeSmallKey(writer, row, rows) || await writeKey(job, writer, row, rows))
-      ) {
-        keys++;
-        const moduleType = moduleTypeNamed(row.type ?? "string");
-        if (moduleType !== undefined) moduleTypes.add(moduleType);
+      else if (isWanted(row)) {
+        const isExtended = version === RELEASES_VERSION && await isExtendedStream(job, row, rows);
+        const isSmall = !isExtended && writeSmallKey(writer, row, rows);
+        if (isSmall || await writeKey(job, writer, row, rows, isExtended)) {
+          keys++;
+          const moduleType = moduleTypeNamed(row.type ?? "string");
+          if (moduleType !== undefined) moduleTypes.add(moduleType);
+        }
       }
       progress?.(spool.keysRead, keys);
     }
@@ -77,16 +77,36 @@ export async function writeRdb(job: RdbJob): Promise<RdbSummary> {
   writer.indexes(indexes);
   if (job.selection !== undefined) writer.selection(job.selection);
   writer.end();
-  differing.print();
-  return { keys, hasFieldTtls, hasIndexes: indexes.length > 0, moduleTypes };
+  const oldestRedis = version === RELEASES_VERSION ? "8.8" : version === FIELD_TTLS_VERSION ? "7.4" : "7.0";
+  return { keys, oldestRedis, hasIndexes: indexes.length > 0, moduleTypes };
 }
 
-function* findFieldTtl(spool: SnapshotBuffer, slots: number, { isWanted }: RdbJob): Steps<boolean> {
-  for (let slot = 0; slot < slots; slot++) {
-    for (const row of (yield* spool.rowsOf(slot)).keys()) {
-      if (isWanted(row) && firstDeadlineOf(row) !== undefined) return true;
-      yield;
+/** Returns the lowest RDB version that can hold the wanted keys. The file begins with it, so this takes a pass of its own. */
+async function versionFor(job: RdbJob, spool: SnapshotBuffer, slots: number): Promise<number> {
+  const { pacer, isWanted } = job;
+  let version = RDB_VERSION;
+  const mayRise = () => spool.hasStreams || (spool.hasFieldTtls && version < FIELD_TTLS_VERSION);
+  for (let slot = 0; slot < slots && mayRise(); slot++) {
+    const rows = await pacer.run(spool.rowsOf(slot));
+    for (const row of rows.keys()) {
+      if (pacer.isDue) await pacer.pause();
+      if (!isWanted(row)) continue;
+      if (row.type === "stream" && await isExtendedStream(job, row, rows)) return RELEASES_VERSION;
+      if (firstDeadlineOf(row) !== undefined) version = FIELD_TTLS_VERSION;
+      if (!mayRise()) break;
     }
+  }
+  return version;
+}
+
+/** Whether the key is a stream that needs the encoding of Redis 8.8. A damaged one does not, since it is left out. */
+async function isExtendedStream({ pacer }: RdbJob, row: SavedRow, rows: SlotRows): Promise<boolean> {
+  if (row.type !== "stream") return false;
+  const stored = storedOf(row, rows);
+  if (!await pacer.run(isWhole(stored))) return false;
+  for await (const { items } of storedParts(stored, pacer.clock.wallMs())) {
+    if (items.some(needsExtendedEncoding)) return true;
+    if (pacer.isDue) await pacer.pause();
   }
   return false;
 }
@@ -109,10 +129,11 @@ async function writeKey(
   writer: RdbWriter,
   row: SavedRow,
   rows: SlotRows,
+  isExtended: boolean,
 ): Promise<boolean> {
   if (!await pacer.run(checkWhole(row, rows, damaged))) return false;
   for await (const part of storedParts(storedOf(row, rows), pacer.clock.wallMs())) {
-    await pacer.run(writer.addPart(row, part, firstDeadlineOf(row)));
+    await pacer.run(writer.addPart(row, part, firstDeadlineOf(row), isExtended));
   }
   return true;
 }

@@ -1,14 +1,14 @@
-/** Writes an RDB file that Redis 7.0 and its successors load, as a stream. TTLs on fields need Redis 7.4. */
+/** Writes an RDB file, as a stream. */
 
 import type { Encoder } from "../../keyspace/transit/encoder.ts";
-import type { Stash } from "../../keyspace/serial/write_stream.ts";
+import { type Stash, StreamEncoder } from "../../keyspace/serial/write_stream.ts";
 import type { Part } from "../../keyspace/transit/parts.ts";
 import type { Entry } from "../entry.ts";
 import type { Extent, ScratchFile } from "../scratch_file.ts";
 import { known } from "../../platform/assert.ts";
 import { bytesFromBinary, readBinary, writeBinary } from "../../platform/bytes.ts";
 import { Checksum } from "../../rdb/checksum.ts";
-import { FIELD_TTLS_VERSION, Opcode, RDB_VERSION, ValueType } from "../../rdb/format.ts";
+import { Opcode, ValueType } from "../../rdb/format.ts";
 import { encodeByte, encodeLength, encodeString, littleEndian } from "../../rdb/output.ts";
 import { encoderFor } from "../../keyspace/serial/write_values.ts";
 import { type Catalog, encodeCatalog } from "../../keyspace/redis/search/catalog.ts";
@@ -42,11 +42,9 @@ export class RdbWriter {
     private readonly out: (bytes: Uint8Array) => void,
     private readonly scratch: ScratchFile,
     private readonly nowMs: number,
-    hasFieldTtls: boolean,
-    /** Is called for each key that the file cannot represent exactly. */
-    private readonly differs: (entry: Entry, how: string) => void = () => {},
+    version: number,
   ) {
-    this.#write(`REDIS${String(hasFieldTtls ? FIELD_TTLS_VERSION : RDB_VERSION).padStart(4, "0")}`);
+    this.#write(`REDIS${String(version).padStart(4, "0")}`);
     this.#write(OWN_PROPERTY);
     this.#property("ctime", `${Math.floor(nowMs / 1000)}`);
     this.#write(encodeByte(Opcode.Database) + encodeLength(this.#space));
@@ -75,19 +73,28 @@ export class RdbWriter {
     this.out(bytesFromBinary(this.#checksum.text));
   }
 
-  /** Adds a part of a key. For a hash with TTLs on fields, `firstMs` is when the first of them expires. */
-  *addPart(entry: Entry, part: Part, firstMs: number | undefined): Steps<void> {
+  /**
+   * Adds a part of a key.
+   *
+   * @param firstMs for a hash with TTLs on fields, when the first of them expires
+   * @param isExtended for a stream, whether it gets the encoding of Redis 8.8
+   */
+  *addPart(entry: Entry, part: Part, firstMs: number | undefined, isExtended = false): Steps<void> {
     const { type, items, isFirst, isLast } = part;
     if (type === "string") {
       if (isFirst) this.#begin(entry, ValueType.String, encodeLength(part.stringBytes!));
       return this.#write(sliceIn(part));
     }
-    if (isFirst) this.#open = { encoder: encoderFor(type, this.nowMs, firstMs, this.#stash), parts: [] };
+    if (isFirst) {
+      const encoder = isExtended
+        ? new StreamEncoder(this.nowMs, true, this.#stash)
+        : encoderFor(type, this.nowMs, firstMs, this.#stash);
+      this.#open = { encoder, parts: [] };
+    }
     const { encoder, parts } = known(this.#open, "the first part of a collection");
     const text = encoder.encode(items);
     if (!isLast) return void parts.push(this.scratch.append(bytesFromBinary(text)));
     this.#open = undefined;
-    for (const how of encoder.differences ?? []) this.differs(entry, how);
     this.#begin(entry, encoder.code, encoder.head);
     for (const extent of parts) yield this.#writeBytes(this.scratch.read(extent));
     this.#write(text);

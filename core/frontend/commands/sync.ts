@@ -83,9 +83,7 @@ function take(
   // `redis-cli --cluster backup` takes a file from each master.
   const hasKey = (key: Uint8Array) =>
     hasKeys && (session.shard === undefined || session.isShown(readBinary(key)));
-  const warn = (key: string) =>
-    session.world.log("warn", "the RDB file does not have a key exactly", { key });
-  return snapshot({ client: session.account.client, hasKey, warn, signal });
+  return snapshot({ client: session.account.client, hasKey, signal });
 }
 
 /** Sends the snapshot once it is written, and then closes the connection. It never rejects. */

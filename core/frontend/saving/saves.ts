@@ -88,8 +88,7 @@ async function run(
   const changes = server.shared(Changes);
   const before = changes.read(server);
   const write = async () => {
-    const warn = (key: string) => log("warn", "the RDB file does not have a key exactly", { key });
-    const keptAt = await dumpFile.save(warn, signal);
+    const keptAt = await dumpFile.save(signal);
     if (keptAt !== undefined) log("info", "the RDB file that Redis wrote is kept", { path: keptAt });
   };
   try {

@@ -62,7 +62,7 @@ class AdmittedScratch extends ScratchFile {
  */
 async function writeInto(
   file: DiskFile,
-  { client, signal, hasKey, warn }: SnapshotRequest,
+  { client, signal, hasKey }: SnapshotRequest,
   directory?: string,
   admit: Admit = () => {},
 ): Promise<string> {
@@ -78,7 +78,6 @@ async function writeInto(
     scratch,
     pacer: new TidyPacer(systemClock, SLICE_MS, signal),
     damaged: new KeyList(refuse, true),
-    warn,
     isWanted: ({ key }) => hasKey(key),
     out(bytes) {
       admit(bytes.length);
@@ -159,9 +158,9 @@ export class OwnDumpFile implements DumpFile {
     );
   }
 
-  async save(warn: SnapshotRequest["warn"], signal: AbortSignal): Promise<string | undefined> {
+  async save(signal: AbortSignal): Promise<string | undefined> {
     try {
-      const digest = await this.#writeTemporary(warn, signal);
+      const digest = await this.#writeTemporary(signal);
       await this.parts.replacing(digest);
       signal.throwIfAborted();
       if (this.#isFinal) throw new KvError("refused", "the server has stopped");
@@ -188,14 +187,14 @@ export class OwnDumpFile implements DumpFile {
   }
 
   /** Writes the new file durably, under its temporary name. Resolves with its SHA-256. */
-  async #writeTemporary(warn: SnapshotRequest["warn"], signal: AbortSignal): Promise<string> {
+  async #writeTemporary(signal: AbortSignal): Promise<string> {
     const { connect, keptBytes } = this.parts;
     const directory = dirname(this.path);
     using stack = new DisposableStack();
     const client = stack.adopt(await loadModule(connect), (client) => client.close());
     const file = stack.adopt(systemDisk.open(this.#temporary, "if-missing", 0o640), (file) => file.close());
     file.truncate(0);
-    const request = { client, hasKey: () => true, warn, signal };
+    const request = { client, hasKey: () => true, signal };
     const digest = await writeInto(file, request, directory, keepingFree(directory, keptBytes));
     await file.sync();
     return digest;

@@ -5,17 +5,10 @@ import { encodeByte, encodeLength } from "../../rdb/output.ts";
 import { sealPayload } from "../../rdb/payload.ts";
 import { checkHeldBytes } from "../context.ts";
 import { isModuleTypeName, RowType, TYPE_NAMES } from "../rows.ts";
-import {
-  type CollectionType,
-  type CoreType,
-  inRuns,
-  isStreamExtension,
-  type Item,
-  itemOfRecord,
-} from "../transit/parts.ts";
+import { type CollectionType, type CoreType, inRuns, type Item, itemOfRecord } from "../transit/parts.ts";
 import { windowItems } from "../serial/window.ts";
 import type { Encoder } from "../transit/encoder.ts";
-import { StreamEncoder } from "../serial/write_stream.ts";
+import { needsExtendedEncoding, StreamEncoder } from "../serial/write_stream.ts";
 import { encoderFor } from "../serial/write_values.ts";
 import { collected, type Steps } from "../steps.ts";
 import { openCollection, StoredCollection } from "./collection.ts";
@@ -124,7 +117,7 @@ function* dump(session: Session, [, key = ""]: Args): Steps<Reply> {
     ? (yield* MODULE_RECORDS[type](session, key, row)).map(itemOfRecord)
     : yield* collected(ITEMS[type](session, key));
   const firstMs = items.reduce((least, { expiresMs = Infinity }) => Math.min(least, expiresMs), Infinity);
-  const isExtended = items.some(isStreamExtension);
+  const isExtended = items.some(needsExtendedEncoding);
   const encoder: Encoder = isExtended
     ? new StreamEncoder(session.nowMs, true)
     : encoderFor(type, session.nowMs, firstMs < Infinity ? firstMs : undefined);

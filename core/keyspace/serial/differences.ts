@@ -4,6 +4,4 @@ export const STREAM_DIFFERENCES = {
   producers: "the IDs by which XADD IDMP finds duplicates are left out",
   window: "the settings of XCFGSET are left out",
   released: 'entries released by XNACK go to a consumer named "", and can be claimed at once',
-  ambiguous:
-    "it has a value of a length that crashes Redis 8.8 and Valkey 9.1 if they read it from an RDB file",
 } as const;

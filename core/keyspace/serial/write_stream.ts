@@ -1,7 +1,6 @@
 /** Encodes a stream for an RDB file; `read_stream.ts` has the layout. */
 
-import { STREAM_DIFFERENCES } from "./differences.ts";
-import { deliveriesOf, type Item } from "../transit/parts.ts";
+import { deliveriesOf, isStreamExtension, type Item } from "../transit/parts.ts";
 import { known } from "../../platform/assert.ts";
 import { EntryFlag, UNKNOWN_COUNT, ValueType } from "../../rdb/format.ts";
 import { bigEndian, encodeLength, encodeString, littleEndian } from "../../rdb/output.ts";
@@ -48,9 +47,16 @@ interface Group {
   readonly consumers: Map<string, { readonly times: string; readonly ids: EncodedList }>;
 }
 
+/**
+ * Whether a stream with this item needs the encoding of Redis 8.8. That of 7.0 lacks producers and released entries, and
+ * Redis 8.8 crashes on a word of an ambiguous length in it.
+ */
+export function needsExtendedEncoding(item: Item): boolean {
+  return isStreamExtension(item) || (item.section === "entries" && item.words.some(isAmbiguousWord));
+}
+
 /** Encodes a stream for an RDB file. The groups and the producers come first, and wait for the tail. */
 export class StreamEncoder implements Encoder {
-  readonly differences = new Set<string>();
   #nodes = 0;
   #length = 0;
   #firstId: string | undefined;
@@ -61,8 +67,8 @@ export class StreamEncoder implements Encoder {
 
   /**
    * @param nowMs the time at which consumers count as last seen, unless their items give one
-   * @param isExtended true for the encoding of Redis 8.8, which has producers and released entries; false for that of
-   * 7.0
+   * @param isExtended true for the encoding of Redis 8.8, and false for that of 7.0, which takes no item that
+   * {@link needsExtendedEncoding}
    */
   constructor(
     private readonly nowMs: number,
@@ -82,7 +88,6 @@ export class StreamEncoder implements Encoder {
     const entries = items.filter(({ section }) => section === "entries").map(({ words }) => words);
     this.#length += entries.length;
     this.#firstId ??= entries[0]?.[0];
-    if (entries.some((words) => words.some(isAmbiguousWord))) this.#note("ambiguous");
     let text = "";
     for (let at = 0; at < entries.length; at += NODE_ENTRIES_MAX, this.#nodes++) {
       text += encodeNode(entries.slice(at, at + NODE_ENTRIES_MAX), !this.isExtended);
@@ -94,7 +99,6 @@ export class StreamEncoder implements Encoder {
       else if (section === "window") this.#window = words.map(Number);
       else if (section === "producers") this.#addMessage(words);
       else if (section === "state") text += this.#end(words);
-      if (section === "window" || section === "producers") this.#note(section);
     }
     return text;
   }
@@ -114,10 +118,6 @@ export class StreamEncoder implements Encoder {
     if (this.isExtended) yield* this.#encodeProducers();
   }
 
-  #note(difference: keyof typeof STREAM_DIFFERENCES): void {
-    if (!this.isExtended) this.differences.add(STREAM_DIFFERENCES[difference]);
-  }
-
   #addGroup([name, lastId, read]: readonly string[]): void {
     const head = encodeString(name!) + encodeId(lastId!) + encodeLength(read ? BigInt(read) : UNKNOWN_COUNT);
     this.#groups.set(name!, {
@@ -131,8 +131,7 @@ export class StreamEncoder implements Encoder {
   #addToGroup({ words, seenMs = this.nowMs, activeMs = seenMs, isReleased }: Item): void {
     const [group, consumer, id, atMs, deliveries] = words;
     const { pending, released, consumers } = known(this.#groups.get(group!), "the group of a consumer");
-    if (isReleased) this.#note("released");
-    let ids = isReleased && this.isExtended ? released : consumers.get(consumer!)?.ids;
+    let ids = isReleased ? released : consumers.get(consumer!)?.ids;
     if (ids === undefined) {
       const times = (this.isExtended ? [seenMs, activeMs] : [seenMs]).map((ms) =>
         littleEndian(Math.floor(ms), 8)

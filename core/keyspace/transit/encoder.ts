@@ -11,8 +11,6 @@ export interface Encoder {
    * elements, so read it last.
    */
   readonly head: string;
-  /** What the RDB encoding could not express of the items so far, as texts from `STREAM_DIFFERENCES`. */
-  readonly differences?: ReadonlySet<string>;
   encode(items: readonly Item[]): string;
   /** Yields the end of the RDB value, which follows all that `encode` has returned. */
   tail?(): Iterable<string>;

@@ -26,6 +26,7 @@ import { ScratchFile } from "../../../core/bulk/scratch_file.ts";
 import { openNameless } from "../../../core/platform/disk.ts";
 import { RdbWriter } from "../../../core/bulk/rdb/writer.ts";
 import { RdbReader } from "../../../core/bulk/rdb/reader.ts";
+import { RDB_VERSION } from "../../../core/rdb/format.ts";
 
 const times = <T>(count: number, make: (i: number) => T) => Array.from({ length: count }, (_, i) => make(i));
 const canonical = (text: string) => finished(parse({ spend: () => {} }, text, "nearest")).text;
@@ -334,7 +335,7 @@ Deno.test("parts: a list is exported in smaller pages from a server that lacks t
 Deno.test("parts: a stream's pending entries wait on disk while an RDB file is written", () => {
   using scratch = new ScratchFile(openNameless);
   const chunks: Uint8Array[] = [];
-  const writer = new RdbWriter((bytes) => chunks.push(bytes), scratch, 0, false);
+  const writer = new RdbWriter((bytes) => chunks.push(bytes), scratch, 0, RDB_VERSION);
   const pending = times(
     1000,
     (i): Item => ({ section: "pending", words: ["g", "c", `${i + 1}-1`, "5", "1"] }),

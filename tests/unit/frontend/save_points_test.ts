@@ -12,7 +12,7 @@ import { troublesOf } from "../../../core/platform/troubles.ts";
 async function saving(points: string, { isFresh = true, isSetAside = false } = {}) {
   const node: { rows: number | undefined } = { rows: 0 };
   const saves: { end(): void; signal: AbortSignal }[] = [];
-  const save = (_: unknown, signal: AbortSignal) =>
+  const save = (signal: AbortSignal) =>
     new Promise<undefined>((resolve, reject) => {
       signal.onabort = () => reject(signal.reason);
       saves.push({ end: () => resolve(undefined), signal });

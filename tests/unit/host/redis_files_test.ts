@@ -10,7 +10,7 @@ import { KnownFiles, singleFile } from "../../../core/host/server/known_files.ts
 
 const namesIn = (path: string) => [...Deno.readDirSync(path)].map(({ name }) => name).sort();
 
-const saveOf = (file: OwnDumpFile) => file.save(() => {}, new AbortController().signal);
+const saveOf = (file: OwnDumpFile) => file.save(new AbortController().signal);
 
 /** A dump of Redis that a store has loaded, and the means to save over it. */
 async function loadedDump(dir: string) {

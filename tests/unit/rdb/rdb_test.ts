@@ -1,13 +1,13 @@
 /** RDB files in and out, against the installed Redis and an in-memory cluster. */
 
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { MemoryCluster, tempDirectory } from "../bulk/bulk_world.ts";
 import { contentOf, drawKeys, readsOf, type TypedKey } from "../bulk/typed_keys.ts";
 import { fuzz } from "../fuzz.ts";
 import { freePort } from "../../e2e/harness/ports.ts";
 import { KvProcess } from "../../e2e/harness/process.ts";
 import { Connection } from "../../releases/connection.ts";
-import { needs } from "../../runner/tools.ts";
+import { needs, REFERENCE_REDIS } from "../../runner/tools.ts";
 import { RdbReader } from "../../../core/bulk/rdb/reader.ts";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
@@ -17,10 +17,14 @@ import { encodeListpack, isAmbiguousWord, listpack } from "../../../core/rdb/pac
 
 const LIBRARY = "#!lua name=answers\nredis.register_function('answer', function() return 42 end)";
 
-async function startRedis(stack: AsyncDisposableStack, cwd: string): Promise<Connection> {
+async function startRedis(
+  stack: AsyncDisposableStack,
+  cwd: string,
+  program = "redis-server",
+): Promise<Connection> {
   const port = freePort();
   const flags = ["--bind", "127.0.0.1", "--port", `${port}`, "--save", "", "--sanitize-dump-payload", "yes"];
-  await stack.use(new KvProcess(flags, { program: "redis-server", cwd })).line(/Ready to accept/);
+  await stack.use(new KvProcess(flags, { program, cwd })).line(/Ready to accept/);
   return stack.use(new Connection(`127.0.0.1:${port}`));
 }
 
@@ -55,7 +59,10 @@ Deno.test(
           db: 0,
           key: "stream",
           type: "stream",
-          commands: texts.map((text, i) => ["XADD", "stream", `1-${i}`, "f", text]),
+          commands: texts.filter((text) => !isAmbiguousWord(text)).map((
+            text,
+            i,
+          ) => ["XADD", "stream", `1-${i}`, "f", text]),
         },
         ...edges.map((key): TypedKey => ({ db: 1, key, type: "string", commands: [["SET", key, key]] })),
       );
@@ -120,20 +127,46 @@ for (const server of SERVERS) {
   });
 }
 
-Deno.test("RDB: both forms of a listpack's ambiguous lengths are read, and an export warns of them", async () => {
+Deno.test("RDB: both forms of a listpack's ambiguous lengths are read", () => {
   for (const length of [16_377, 16_378, 16_379, 2_097_146]) {
     const words = ["x".repeat(length), "y"];
     const forms = [true, false].map((isForOlder) => encodeListpack(words, isForOlder));
     assertEquals(forms[0] !== forms[1], isAmbiguousWord(words[0]!));
     for (const form of forms) assert([...listpack(bytesFromBinary(form))].join() === words.join());
   }
-  const cluster = new MemoryCluster();
-  cluster.redis(0, "XADD", "s", "1", "f", "x".repeat(16_378));
-  assertMatch(
-    (await cluster.kv(["export", "--format", "rdb"], "", readBinary)).err,
-    /^warning: s: .* crashes Redis 8.8/,
-  );
 });
+
+/** Streams that the format of Redis 7.0 cannot hold: the commands that make one, a question, and a part of its reply. */
+const EXTENDED_STREAMS = {
+  "a producer's message": ["xadd s idmp p a * f v", "xinfo stream s", "iids-tracked,1"],
+  "a window": ["xadd s 1 f v; xcfgset s idmp-maxsize 7", "xinfo stream s", "idmp-maxsize,7"],
+  "a released entry": [
+    "xadd s 1 f v; xgroup create s g 0; xreadgroup group g ann streams s >; xnack s g fail ids 1 1-0",
+    "xinfo stream s full",
+    "nacked-count,1",
+  ],
+  "a value of an ambiguous length": [
+    `xadd s 1 f ${"x".repeat(16_378)}; xadd s 2 f v`,
+    "xrange s - +",
+    "x,2-0,f,v",
+  ],
+} as const;
+
+for (const [name, [commands, question, expected]] of Object.entries(EXTENDED_STREAMS)) {
+  Deno.test(`RDB: Redis 8.8 gets a stream with ${name} from an export`, needs("redis-8"), async () => {
+    await using stack = new AsyncDisposableStack();
+    const { path } = stack.use(await tempDirectory());
+    const cluster = new MemoryCluster();
+    const exported = async () => (await cluster.kv(["export", "--format", "rdb"], "", readBinary)).out;
+    cluster.redis(0, "xadd", "plain", "1", "f", "v");
+    assertEquals((await exported()).slice(0, 9), "REDIS0010");
+    for (const command of commands.split("; ")) cluster.redis(0, ...command.split(" "));
+    Deno.writeFileSync(`${path}/dump.rdb`, bytesFromBinary(await exported()));
+    const redis = await startRedis(stack, path, REFERENCE_REDIS);
+    assertStringIncludes(String(await redis.send(...question.split(" "))), expected);
+    assertEquals(await redis.send("xlen", "plain"), 1);
+  });
+}
 
 Deno.test("RDB: metadata of modules, a slot import, and the hashes of release candidates", async () => {
   const string = "\0\x01k\x01v";
