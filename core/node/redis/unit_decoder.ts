@@ -25,6 +25,10 @@ export class UnitDecoder {
   /** @param elementsMax bounds the calls and their words together */
   constructor(private readonly elementsMax: number) {}
 
+  get callCount(): number {
+    return this.#calls.length;
+  }
+
   add(part: Uint8Array): void {
     if (this.#rest.length > 0) this.#rest.push(part);
     else this.#read(this.#carry.length === 0 ? part : joined([this.#carry, part]), HEAD_BYTES_MAX);

@@ -6,7 +6,7 @@ import type { Config } from "../../platform/config.ts";
 import { KvError } from "../../platform/errors.ts";
 import { type Budgeted, requestBytesMax } from "../../platform/memory/sizes.ts";
 import type { RunnableUnit } from "../../txn/batch.ts";
-import { decodedWordsMax, finishedBytesMax } from "../../txn/execution/thresholds.ts";
+import { decodedSizeOf } from "../../txn/execution/thresholds.ts";
 import { RunnableRedisUnit } from "./runnable_unit.ts";
 import type { RunningTimes } from "./running_times.ts";
 import { UnitDecoder } from "./unit_decoder.ts";
@@ -77,7 +77,7 @@ export class Uploads {
     const upload = this.#byId.get(id);
     if (upload === undefined) return undefined;
     const parts = upload.parts.splice(0);
-    const unit = decoding(() => decoded(upload));
+    const unit = decoding(() => decoded(upload, decodedSizeOf(this.parts).callsMax));
     if (unit !== undefined) return new RunnableRedisUnit(unit, this.parts.runningTimes, parts);
     return {
       keys: [],
@@ -128,19 +128,21 @@ export class Uploads {
 
   /** Whether a long request is decoded here. That takes about twice the copies that a worker needs. */
   #mayDecode(bytes: number, words: number): boolean {
-    return bytes <= finishedBytesMax(this.parts) && words <= decodedWordsMax(this.parts) &&
+    const { bytesMax, wordsMax } = decodedSizeOf(this.parts);
+    return bytes <= bytesMax && words <= wordsMax &&
       2 * (bytes + WORD_BYTES * words) <= requestBytesMax(this.parts.memoryGuard);
   }
 }
 
 /** Takes the unit from the upload's decoder. Returns undefined if it is left to a worker. */
-function decoded(upload: Upload): RedisUnit | undefined {
+function decoded(upload: Upload, callsMax: number): RedisUnit | undefined {
   const { decoder, kind, words } = upload;
   if (decoder === undefined) return undefined;
   upload.decoder = undefined;
   decoder.end();
   // The other words are watched keys, which would be decoded in one step.
-  if (kind === "long" && words - decoder.words > ORDINARY_WORDS_MAX) return undefined;
+  const hasManyWatched = words - decoder.words > ORDINARY_WORDS_MAX;
+  if (kind === "long" && (hasManyWatched || decoder.callCount > callsMax)) return undefined;
   // Scripts and awaited keys are elements too.
   return decoder.unit(3 * ORDINARY_WORDS_MAX);
 }

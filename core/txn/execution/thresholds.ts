@@ -36,12 +36,12 @@ export function finishedBytesMax(setting: Setting): number {
 }
 
 /**
- * The most words of a long request that a node decodes on its event loop: by default 1,048,576. Its bytes are limited by
- * {@link finishedBytesMax}. V8 joins the pieces of a long word in one step, which must end well within a lease, and so
- * must a look at all words.
+ * The largest long request that a node decodes on its event loop: by default 128 MiB, 1,048,576 words and 131,072 calls.
+ * V8 joins the pieces of a long word in one step, which must end well within a lease, and so must a look at all calls.
  */
-export function decodedWordsMax(setting: Setting): number {
-  return 4 * finishedRowsMax(setting);
+export function decodedSizeOf(setting: Setting): { bytesMax: number; wordsMax: number; callsMax: number } {
+  const rows = finishedRowsMax(setting);
+  return { bytesMax: 512 * rows, wordsMax: 4 * rows, callsMax: rows >> 1 };
 }
 
 /** Whether a run may go on to be staged with this much, although no record holds it. */

@@ -10,7 +10,7 @@ import { defaultConfig } from "../../../core/platform/config.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { PendingUnit } from "../../../core/router/pending_unit.ts";
 import { PART_BYTES, uploadOf } from "../../../core/router/upload.ts";
-import { decodedWordsMax } from "../../../core/txn/execution/thresholds.ts";
+import { decodedSizeOf } from "../../../core/txn/execution/thresholds.ts";
 import { RedisBatch, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
 
 const CONFIG = { largeRows: defaultConfig().largeRows };
@@ -64,7 +64,9 @@ Deno.test("a long request is left to a worker only if decoding it would take too
   for (const unit of [push(1, ORDINARY_BYTES_MAX + 1), push(2 * ORDINARY_WORDS_MAX, 200)]) {
     assertEquals([needsWorker(unit), needsWorker(unit, 384 << 20)], [false, true]);
   }
-  assert(needsWorker(push(decodedWordsMax(CONFIG), 1)));
+  const { wordsMax, callsMax } = decodedSizeOf(CONFIG);
+  assert(needsWorker(push(wordsMax, 1)));
+  assert(needsWorker({ ...newUnit(Array(callsMax + 1).fill(["get", "x".repeat(30)])), multi: true }));
   const watched = Array(2 * ORDINARY_WORDS_MAX).fill({ db: 0, key: new Uint8Array(40), position: 1 });
   assert(needsWorker({ ...push(1, 1), multi: true, watched }));
 });
