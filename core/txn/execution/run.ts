@@ -18,7 +18,7 @@ import { SHORT_KEYS_MAX } from "./peeker.ts";
 import { BATCH_FUEL, PIPELINE_FUEL, RunFuel, TOO_LONG, UNIT_FUEL_MAX } from "./run_fuel.ts";
 import { growsFullIndex, limitsOf, RunMemory, SMALL_REPLY_BYTES } from "./run_memory.ts";
 import { RunMessages } from "./run_messages.ts";
-import { MANY_NAMES, RunMisses } from "./run_misses.ts";
+import { MANY_NAMES, RunMisses, SLICED_KEYS_MAX } from "./run_misses.ts";
 import { mayBeLarge, type RunMode } from "./run_mode.ts";
 import { Redirect, RunPlacement } from "./run_placement.ts";
 import { type Attempted, refused } from "./run_results.ts";
@@ -143,7 +143,8 @@ export class Run implements RunHooks {
 
   /** Whether the long unit has gone on beyond the limits of an ordinary run, so that beginning again is costly. */
   get isProlonged(): boolean {
-    return this.#fuel.isProlonged || isHopeless(this.rows.overlay, 0);
+    const { overlay, claims } = this.rows;
+    return this.#fuel.isProlonged || isHopeless(overlay, 0) || claims.length > SLICED_KEYS_MAX;
   }
 
   /**

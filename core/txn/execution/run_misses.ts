@@ -12,6 +12,7 @@ import { type Attempted, refused } from "./run_results.ts";
 import type { Miss, RunRows } from "./run_rows.ts";
 import { RECORD_ROWS_MAX } from "./run_size.ts";
 import type { SlotParts } from "../slot.ts";
+import { type KeyLayout, SINGLE_SLOT } from "../../platform/limits.ts";
 import { TextMap } from "../../platform/text_map.ts";
 
 /**
@@ -31,10 +32,19 @@ const PINNED_FUEL_MAX = 500;
 /** The most keys that a long unit may touch. With more it becomes large. */
 export const SLICED_KEYS_MAX = 32_768;
 /**
+ * The same limit in a single slot, which needs no grants. From here on a worker's start is small beside the work. With
+ * more keys, the steps that look at all of them would take too much of a lease.
+ */
+export const SINGLE_SLOT_KEYS_MAX = 65_536;
+/**
  * The thresholds for making a script large early, by extrapolating how many rows it will write. It must have touched
  * `keysMin` keys, and with keys of other slots the estimate must exceed a record's limit on rows by the factor `margin`.
  */
 const FORECAST = { keysMin: 2048, margin: 1.5 };
+
+function slicedKeysMax({ msn }: Pick<KeyLayout, "msn">): number {
+  return msn === SINGLE_SLOT ? SINGLE_SLOT_KEYS_MAX : SLICED_KEYS_MAX;
+}
 
 /** A trial: a run of a unit that has missed a key or row, and whose effects are therefore thrown away. */
 export interface Trial {
@@ -81,7 +91,8 @@ export class RunMisses {
   get touchesTooMuch(): boolean {
     const { claims, misses } = this.rows;
     // A key that is read and written is missed twice.
-    return claims.length > SLICED_KEYS_MAX || this.#isTooMany(misses.length / 2) || this.#willOverflow;
+    return claims.length > slicedKeysMax(this.parts.config) || this.#isTooMany(misses.length / 2) ||
+      this.#willOverflow;
   }
 
   /**
@@ -92,7 +103,7 @@ export class RunMisses {
   get #willOverflow(): boolean {
     const { claims, overlay, longestReply, usesOtherSlots } = this.rows;
     if (claims.length < FORECAST.keysMin) return false;
-    const rowsMax = usesOtherSlots ? FORECAST.margin * RECORD_ROWS_MAX : SLICED_KEYS_MAX;
+    const rowsMax = usesOtherSlots ? FORECAST.margin * RECORD_ROWS_MAX : slicedKeysMax(this.parts.config);
     return longestReply * overlay.size / claims.length > rowsMax;
   }
 

@@ -70,6 +70,12 @@ export class SlicedRun {
     for (const { rowName, slot } of this.#state.keys.claims) this.parts.pins.add(this.pinner, rowName, slot);
   }
 
+  /** Gives up the turns and the precedence of a finished run. Its keys stay pinned until it is closed. */
+  rest(): void {
+    this.endPrecedence();
+    this.parts.turns.end(this.#state);
+  }
+
   close(): void {
     this.parts.pausedRuns.end(this.#state);
   }

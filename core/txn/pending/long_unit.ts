@@ -14,7 +14,7 @@ import { MultiStart, type Start } from "../execution/precedence.ts";
 import type { Run } from "../execution/run.ts";
 import { MemoryWait, type Shortage } from "../execution/run_memory.ts";
 import { isLong, mayBeLarge } from "../execution/run_mode.ts";
-import { SLICED_KEYS_MAX } from "../execution/run_misses.ts";
+import { SINGLE_SLOT_KEYS_MAX, SLICED_KEYS_MAX } from "../execution/run_misses.ts";
 import { RECORD_ROWS_MAX } from "../execution/run_size.ts";
 import { SlicedRun } from "../execution/sliced_run.ts";
 import type { PollOutcome, Waiting } from "../waiters.ts";
@@ -39,7 +39,7 @@ export class LongUnit {
   /** Decides when the long unit's runs begin. It is false unless that unit is a MULTI without scripts. */
   #multiStart: MultiStart | false | undefined;
   /**
-   * The staged run of the batch's one unit, once that has turned out large. The batch then has no sliced run.
+   * The staged run of the batch's one unit, once that has turned out large. A sliced run then only keeps its pins.
    */
   #large: StagedRun | undefined;
   #largeSinceMs: number | undefined;
@@ -145,15 +145,17 @@ export class LongUnit {
 
   isKnownLarge(): boolean {
     const unit = this.batch.units[0]!;
-    return (unit.isLarge === true || this.#declaresMany()) && mayBeLarge(unit);
+    return (unit.isLarge === true || (this.#hasManyKeys ??= this.#declaresMany())) && mayBeLarge(unit);
   }
 
   #declaresMany(): boolean {
-    const { batch: { kind, units }, parts } = this;
+    const { batch: { kind, units }, parts: { config } } = this;
     const unit = units[0]!;
-    // A single slot reads keys without locking them.
-    const keysMax = kind === "write" || parts.config.msn > 1 ? RECORD_ROWS_MAX : SLICED_KEYS_MAX;
-    return this.#hasManyKeys ??= unit.declaresMoreThan?.(keysMax) ?? unit.keys.length > keysMax;
+    const exceeds = (keysMax: number) => unit.declaresMoreThan?.(keysMax) ?? unit.keys.length > keysMax;
+    if (config.msn > 1) return exceeds(RECORD_ROWS_MAX);
+    // Pieces need no worker either, and less memory than a sliced run.
+    const piecesFrom = kind === "write" ? RECORD_ROWS_MAX : SLICED_KEYS_MAX;
+    return exceeds(unit.pieces?.(piecesFrom) === undefined ? SINGLE_SLOT_KEYS_MAX : piecesFrom);
   }
 
   /** Makes the unit large. It runs again in a worker, unless its `finished` run can be staged. */
@@ -161,17 +163,20 @@ export class LongUnit {
     const { batch, parts, replier, link: { priority } } = this;
     assert(isLong(batch), "a large unit is alone in its batch");
     const mayBeBrief = this.#sliced?.hasScanned === true && !this.#sliced.isAbandoned;
+    const releasePins = () => {
+      parts.pins.release(this.link);
+      this.dropSliced();
+    };
     // The pins of a finished run defend its keys until it has their grants.
-    if (finished === undefined) parts.pins.release(this.link);
-    else this.#sliced!.keepPins();
-    this.dropSliced();
+    if (finished === undefined) releasePins();
+    else this.#sliced!.rest();
     this.peeker?.close();
     this.#large = new StagedRun(parts, parts.stagingHolders, {
       batch,
       priority,
       place: this.#place,
       mayBeBrief,
-      releasePins: () => parts.pins.release(this.link),
+      releasePins,
       isSettled: () => replier.replay(),
       stamp: (results) => replier.hasWriteId ? replier.stamp(replier.outcomeOf(results)) : undefined,
       replyRow: (value) => replier.rowOf(value),

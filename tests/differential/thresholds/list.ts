@@ -145,7 +145,7 @@ export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, n
       UNSORTED_MAX: runDatabases.UNSORTED_MAX, // A listing builds the sorted index.
       PAGE_KEYS: databases.PAGE_KEYS, // A listing needs a second request.
       KEYS_MAX: runDatabases.KEYS_MAX, // A unit that lists them is large.
-      SLICED_KEYS_MAX: runMisses.SLICED_KEYS_MAX, // The unit is large.
+      SLICED_KEYS_MAX: runMisses.SLICED_KEYS_MAX, // The unit is large, or goes on in a single slot.
     },
     requestBytes: {
       SMALL_BYTES: limits.SMALL_BYTES, // It counts against the limit of all connections.
@@ -189,6 +189,9 @@ export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, n
     },
   },
   oneSlot: {
+    keys: {
+      SINGLE_SLOT_KEYS_MAX: runMisses.SINGLE_SLOT_KEYS_MAX, // The unit goes to a worker.
+    },
     replyBytes: {
       RESULT_BYTES_MAX: pieceRunner.RESULT_BYTES_MAX, // A unit in pieces goes to a worker.
     },
@@ -280,10 +283,11 @@ export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, n
   },
   lowered: {
     elements: {
-      decodedWordsMax: largeSizes.decodedWordsMax(LOWERED), // A worker decodes the request.
+      decodedWordsMax: largeSizes.decodedSizeOf(LOWERED).wordsMax, // A worker decodes the request.
+      decodedCallsMax: largeSizes.decodedSizeOf(LOWERED).callsMax, // A worker decodes a long MULTI.
     },
     requestBytes: {
-      decodedBytesMax: largeSizes.finishedBytesMax(LOWERED), // A worker decodes it.
+      decodedBytesMax: largeSizes.decodedSizeOf(LOWERED).bytesMax, // A worker decodes it.
     },
     replyBytes: {
       slicedReplyBytesMax: largeSizes.finishedBytesMax(LOWERED), // The unit goes to a worker.

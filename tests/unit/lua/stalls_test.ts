@@ -85,7 +85,7 @@ Deno.test("stalls: a script that writes a key for each item of a very long reply
   await resetScripting();
   const { run, connect, stage } = await world({ msn: 1 });
   const send = (...call: string[]) => run(connect().send("", { calls: [call] }));
-  await send("rpush", "ids", ...Array.from({ length: 40_000 }, (_, i) => `${i}`));
+  await send("rpush", "ids", ...Array.from({ length: 70_000 }, (_, i) => `${i}`));
   let workers = 0;
   let rowsOnLoop = 0;
   using _ = intercept(WorkerPool.prototype, "take", () => void workers++);

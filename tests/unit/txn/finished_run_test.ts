@@ -81,7 +81,7 @@ Deno.test("finished run: it is dropped if a key changes before the grant", async
       }
       return await proceed();
     });
-    using __ = intercept(SlicedRun.prototype, "keepPins", () => {});
+    using __ = intercept(SlicedRun.prototype, "rest", (_, sliced) => sliced.close());
     const reply = w.connect().send(INCREMENT);
     await w.stage.until("the run has finished", () => isWaiting);
     await w.call(change);

@@ -4,6 +4,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { REPLY_BYTES_MAX } from "../../../core/keyspace/context.ts";
 import { upcomingAfter } from "../../../core/keyspace/tree/upcoming.ts";
 import { MOVABLE_STEP_FUEL_MAX, RunFuel, UNIT_FUEL_MAX } from "../../../core/txn/execution/run_fuel.ts";
+import { SLICED_KEYS_MAX } from "../../../core/txn/execution/run_misses.ts";
 import { OVERLAY_BYTES_MAX, RECORD_ROWS_MAX } from "../../../core/txn/execution/run_size.ts";
 import { Turns } from "../../../core/txn/execution/slices.ts";
 import { SlicedRun } from "../../../core/txn/execution/sliced_run.ts";
@@ -86,6 +87,28 @@ Deno.test("going on: a command that changes more rows than a record holds is sta
     await w.call("lindex copy -1; lindex sorted -1"),
     `${elements.at(-1)}; ${elements.toSorted().at(-1)}`,
   );
+});
+
+Deno.test("going on: a unit on more keys than a record has rows needs no worker in a single slot", async () => {
+  using w = await countingWorld();
+  const keys = Array.from({ length: SLICED_KEYS_MAX + 1000 }, (_, i) => `k${i}`);
+  const send = (...calls: string[][]) => w.run(w.connect().send("", { calls, multi: calls.length > 1 }));
+  assertEquals(await send(["msetnx", ...keys.flatMap((key) => [key, "1"])]), "1");
+  // This waits until the keys are delivered.
+  assertEquals(await w.call(`get ${keys.at(-1)}`), "1");
+  assert(await send(...keys.map((key) => ["get", key])) === keys.map(() => "1").join("; "));
+  assertEquals(await send(["del", ...keys], ["exists", "k0"]), `${keys.length}; 0`);
+  assertEquals(w.counts, { workers: 0, staged: 2 });
+});
+
+Deno.test("going on: a read that is abandoned after very many keys takes locks for its next run", async () => {
+  using w = await countingWorld();
+  using _ = observe(SlicedRun.prototype, "advance", (sliced) => {
+    if (sliced.isProlonged) Reflect.get(sliced, "parts").pausedRuns.abandonAll();
+  });
+  const calls = Array.from({ length: SLICED_KEYS_MAX + 10_000 }, (_, i) => ["exists", `k${i}`]);
+  assert(await w.run(w.connect().send("", { calls, multi: true })) === calls.map(() => "0").join("; "));
+  assertEquals(w.counts.workers, 1);
 });
 
 for (const [largeRows, way] of [[16_384, "staged"], [4096, "workers"]] as const) {
