@@ -123,6 +123,16 @@ for (const [largeRows, way] of [[16_384, "staged"], [4096, "workers"]] as const)
   });
 }
 
+Deno.test("going on: a BITOP of a very long string begins without a long step", async () => {
+  using w = await countingWorld();
+  await w.call(`setrange from ${2100 * MOVABLE_STEP_FUEL_MAX} x`);
+  let steps = 0;
+  using _ = observe(RunFuel.prototype, "endStep", () => steps++);
+  void w.connect().send("bitop not to from");
+  await w.stage.until("it is under way", () => steps > 10 || w.counts.workers > 0);
+  assertEquals(w.counts.workers, 0);
+});
+
 Deno.test("going on: a reply that is too long for a batch needs no worker", async (test) => {
   using w = await countingWorld();
   const count = Math.ceil(1.05 * REPLY_BYTES_MAX / 500_000);

@@ -141,7 +141,7 @@ function* bitop(session: Session, args: Args): Steps<Reply> {
     return 0;
   }
   checkHeldBytes(session, length);
-  session.spend(length >> 11, length);
+  session.spend(0, length);
   const value = new Uint8Array(4 * Math.ceil(length / 4));
   for (let from = 0; from < length; from += WINDOW_BYTES) {
     const size = Math.min(WINDOW_BYTES, value.length - from);
@@ -150,7 +150,7 @@ function* bitop(session: Session, args: Args): Steps<Reply> {
       loadWindow(sources[source]!, from, size);
     };
     yield* operation(new Int32Array(value.buffer, from, size / 4), load, sources.length);
-    yield;
+    yield session.spend(size >> 11);
   }
   yield* overwriteString(session, key, value.subarray(0, length)) ?? [];
   session.notify("$", "set", session.db, key);
