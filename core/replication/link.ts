@@ -1,36 +1,25 @@
-/** The stream from an owner to one follower process: records, heartbeats and acknowledgements. */
+/** The stream from an owner to one follower process: it sends records, and takes their acknowledgements. */
 
 import { assert, known } from "../platform/assert.ts";
-import { readBinary } from "../platform/bytes.ts";
 import { isAbsence, messageOf } from "../platform/errors.ts";
-import { AdaptiveTimeout } from "../platform/own_time.ts";
-import type { Histogram } from "../platform/metrics.ts";
 import type { Address, Cancel, Incoming, Outgoing, World } from "../platform/ports.ts";
 import { inMicrotask } from "../platform/microtask.ts";
-import { OUTAGE_MS } from "../platform/timing.ts";
 import { AckRate } from "./ack_rate.ts";
-import { BriefHeartbeats, unconfirmedOf } from "./brief_heartbeats.ts";
 import { Bypass } from "./bypass.ts";
-import type { IndexBuilds } from "./index_builds.ts";
+import { type HeartbeatParts, Heartbeats, type HeartbeatStream } from "./heartbeats.ts";
 import { RecentDurations } from "../platform/recent_durations.ts";
-import type { Ownership } from "./ownership.ts";
 import { FollowerTroubles } from "./follower_troubles.ts";
 import type { Owner, Progress } from "./progress.ts";
-import { grantReads } from "./read_grants.ts";
 import { type Beginning, SnapshotSender, type TransferBudget } from "./snapshot_sender.ts";
-import { hasBriefHeartbeats } from "../ring/features.ts";
 import { isSick, type NodeRef, unfitnessOf } from "../ring/ring.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import type { Engine } from "../storage/engine.ts";
 import { type EncodedRecord, joined } from "../storage/log/record.ts";
 import type {
   Heartbeat,
-  HeartbeatReply,
   LinkDelay,
-  ReadRequest,
   ReplicateBatch,
   ReplicateReply,
-  SlotDigest,
   SlotPosition,
   SnapshotEnd,
 } from "../../proto/gen/kv/v1/cluster.ts";
@@ -61,8 +50,6 @@ export const BATCH_BYTES = 256 << 10;
 const scratch = new Uint8Array(4 * BATCH_BYTES);
 /** The limit on unacknowledged bytes, so that a slow follower does not fill the memory. */
 export const WINDOW_BYTES = 4 << 20;
-/** From this many unacknowledged bytes on, a heartbeat may have to queue behind them, and also takes the bypass. */
-export const BACKLOG_BYTES = 32 << 10;
 /**
  * The number of slots whose commit positions one batch carries. It is small, so that under load the follower applies
  * several records per slot at once. A batch carries more if over `UNREPORTED_SLOTS_MAX` slots wait, since the next
@@ -88,32 +75,10 @@ const ASK_AGAIN_MS_MAX = 60_000;
  */
 const UNREADABLE_MS = 1000;
 
-export interface LinkParts extends Pick<World, "clock" | "random" | "transport" | "log"> {
+export interface LinkParts extends HeartbeatParts, Pick<World, "random" | "transport" | "log"> {
   readonly self: NodeRef;
   readonly engine: Engine;
   readonly budget: TransferBudget;
-  readonly builds: IndexBuilds;
-  readonly ownership: Ownership;
-  /** The round-trip times of heartbeats. */
-  readonly roundTrips: Histogram;
-  /** Called with the follower's digest at the commit position that the heartbeat named. */
-  readonly compared: (progress: Progress, digest: SlotDigest) => void;
-  /** Called with the name of a row that the follower has read under its lease. */
-  readonly keyRead: (slot: number, name: string) => void;
-  /** Called when something has changed that may call for a proposal to the master. */
-  readonly wake: () => void;
-  /** Has {@link Link.confirm} called at the end of this turn. */
-  readonly confirmSoon: () => void;
-  /** Whether that call is due. */
-  readonly isConfirmDue: () => boolean;
-}
-
-interface SentHeartbeat {
-  readonly sentMs: number;
-  readonly sentWallMs: number;
-  readonly copies: readonly Progress[];
-  /** For each of the copies, its owner's `asks` at that time. */
-  readonly asks: readonly number[];
 }
 
 /**
@@ -142,7 +107,7 @@ interface SentBatch {
  * The owner's connection to one follower process. It keeps one stream open while it has slots, and reopens it when it
  * breaks. The owner then asks where the follower's log of each slot ends, and sends what is missing.
  */
-export class Link implements Incoming<ReplicateReply> {
+export class Link implements Incoming<ReplicateReply>, HeartbeatStream {
   readonly #slots = new Map<number, Progress>();
   /** The follower's replicas for which there may be records to send. */
   #ready = new Set<Progress>();
@@ -150,8 +115,7 @@ export class Link implements Incoming<ReplicateReply> {
   readonly #unreported = new Set<Progress>();
   readonly #snapshots: SnapshotSender;
   readonly #troubles: FollowerTroubles;
-  readonly #bypass: Bypass;
-  readonly #brief: BriefHeartbeats;
+  readonly #heartbeats: Heartbeats;
   #outgoing: Outgoing<ReplicateBatch> | undefined;
   #cancelReopen: Cancel | undefined;
   #cancelGathering: Cancel | undefined;
@@ -162,13 +126,6 @@ export class Link implements Incoming<ReplicateReply> {
   #unackedBytes = 0;
   /** When the follower last acknowledged a batch. */
   #ackedMs = -Infinity;
-  /** Heartbeats in flight, by number. */
-  readonly #heartbeats = new Map<number, SentHeartbeat>();
-  #heartbeatNumber = 0;
-  /** A lower bound on how far the follower's wall clock is ahead of this node's, from its last reply. */
-  #wallAheadMs: number | undefined;
-  readonly #patience = new AdaptiveTimeout();
-  readonly #roundTrips = new RecentDurations();
   /** How long the follower has taken to acknowledge batches. */
   readonly #ackTimes = new RecentDurations();
   readonly #ackRate = new AckRate();
@@ -185,8 +142,8 @@ export class Link implements Incoming<ReplicateReply> {
       const { ring } = parts.ownership;
       return ring !== undefined && isSick({ unfit: unfitnessOf(ring, to) });
     });
-    this.#bypass = new Bypass(parts.transport, address, { ...NOTHING, from: parts.self, to });
-    this.#brief = new BriefHeartbeats(parts, this.#slots);
+    const bypass = new Bypass(parts.transport, address, { ...NOTHING, from: parts.self, to });
+    this.#heartbeats = new Heartbeats(parts, this, bypass, this.#troubles);
     this.#open();
   }
 
@@ -194,10 +151,22 @@ export class Link implements Incoming<ReplicateReply> {
     return this.#slots;
   }
 
+  get isOpen(): boolean {
+    return this.#outgoing !== undefined;
+  }
+
+  get unackedBytes(): number {
+    return this.#unackedBytes;
+  }
+
+  get ackedMs(): number {
+    return this.#ackedMs;
+  }
+
   /** How long the follower typically takes to reply; undefined if it has not replied lately. */
   get delay(): LinkDelay | undefined {
     const nowMs = this.parts.clock.monotonicMs();
-    const roundTripMs = this.#roundTrips.medianMs(nowMs);
+    const roundTripMs = this.#heartbeats.roundTrips.medianMs(nowMs);
     if (roundTripMs === undefined) return undefined;
     return { to: this.to, roundTripMs, ackMs: this.#ackTimes.medianMs(nowMs) };
   }
@@ -228,7 +197,7 @@ export class Link implements Incoming<ReplicateReply> {
   follow(progress: Progress): void {
     this.leave(progress.slot);
     this.#slots.set(progress.slot, progress);
-    progress.patience = this.#patience;
+    progress.patience = this.#heartbeats.patience;
     progress.ackTimes = this.#ackTimes;
     progress.address = this.address;
     progress.isAbsent = false;
@@ -252,8 +221,7 @@ export class Link implements Incoming<ReplicateReply> {
     this.#down(true);
     for (const slot of [...this.#slots.keys()]) this.leave(slot);
     this.#outgoing?.end();
-    this.#bypass.close();
-    this.#brief.forget();
+    this.#heartbeats.close();
   }
 
   /** Sends the records of these slots that have just reached the owner's log file, without waiting for its fsync. */
@@ -279,9 +247,7 @@ export class Link implements Incoming<ReplicateReply> {
     for (const { slot, epoch, reason } of reply.refusals) this.#refused(slot, epoch, reason);
     for (const position of reply.positions) this.#positioned(position);
     if (reply.synced > 0) this.#acked(reply.synced);
-    if (reply.heartbeat === undefined) return;
-    if (!this.#brief.take(reply.heartbeat)) this.#leaseRenewed(reply.heartbeat);
-    this.#confirmRest();
+    if (reply.heartbeat !== undefined) this.#heartbeats.replied(reply.heartbeat);
   }
 
   drained(): void {
@@ -296,8 +262,7 @@ export class Link implements Incoming<ReplicateReply> {
     this.#sent = [];
     this.#sentNumber = 0;
     this.#unackedBytes = 0;
-    this.#heartbeats.clear();
-    this.#brief.forget();
+    this.#heartbeats.streamEnded();
     this.#ready.clear();
     this.#unreported.clear();
     this.#snapshots.suspend();
@@ -332,14 +297,13 @@ export class Link implements Incoming<ReplicateReply> {
     if (sent === false) this.#blocked = true;
   }
 
-  // Heartbeats renew the leases of all slots. A lease counts from when its heartbeat was sent.
+  // Heartbeats.
 
   /**
    * Sends a heartbeat for all slots, several times per lease. The follower also returns its digest of `comparedSlot`.
    */
   heartbeat(comparedSlot?: number): void {
-    this.#beat(comparedSlot);
-    if (this.#needsBypass()) this.#beatPastRecords([...this.#slots.values()]);
+    this.#heartbeats.renewLeases(comparedSlot);
     for (const progress of this.#slots.values()) {
       // A follower that works through the records before a heartbeat is not silent.
       if (progress.askedMs !== undefined) progress.askedMs = Math.max(progress.askedMs, this.#ackedMs);
@@ -348,159 +312,23 @@ export class Link implements Incoming<ReplicateReply> {
     this.#ask();
   }
 
-  /**
-   * Sends a heartbeat for the slots at which replies to clients wait for the follower to confirm the ownership. While
-   * another is in flight, it may be put off, so the busier the node is, the more reads share one.
-   */
+  /** See {@link Heartbeats.confirm}. */
   confirm(): void {
-    if (this.#needsBypass()) {
-      if (this.#bypass.isIdle) this.#beatPastRecords(unconfirmedOf(this.#slots));
-    } else if (this.#takesBrief) {
-      const heartbeat = this.#nextBrief();
-      if (heartbeat !== undefined) this.#send({ heartbeat });
-    } else if (this.#heartbeats.size === 0) this.#beat(undefined, unconfirmedOf(this.#slots));
+    this.#heartbeats.confirm();
   }
 
-  /** Follows a reply to a heartbeat up with another, if replies to clients have begun to wait since it was sent. */
-  #confirmRest(): void {
-    if (unconfirmedOf(this.#slots).length > 0) this.parts.confirmSoon();
+  /** Forgets the heartbeats in flight, so that replies to them grant no leases. */
+  voidHeartbeats(): void {
+    this.#heartbeats.voidAll();
   }
 
-  get #takesBrief(): boolean {
-    const { ring } = this.parts.ownership;
-    return this.#outgoing !== undefined && ring !== undefined && hasBriefHeartbeats(ring);
-  }
-
-  /** Returns a brief heartbeat if one should go now. The caller must send it at once. */
-  #nextBrief(): Heartbeat | undefined {
-    return this.#takesBrief ? this.#brief.next(++this.#heartbeatNumber) : undefined;
+  sendHeartbeat(heartbeat: Heartbeat): void {
+    this.#send({ heartbeat });
   }
 
   /** Sends a keepalive. It renews no lease, but keeps the follower from reporting this node as silent. */
   keepAlive(): void {
     this.#send({ isBusy: true });
-  }
-
-  /** Forgets the heartbeats in flight, so that replies to them grant no leases. */
-  voidHeartbeats(): void {
-    this.#bypass.forget();
-    this.#heartbeats.clear();
-    for (const progress of this.#slots.values()) progress.askedMs = undefined;
-  }
-
-  #beat(comparedSlot?: number, copies: readonly Progress[] = [...this.#slots.values()]): void {
-    if (this.#outgoing === undefined || copies.length === 0) return;
-    const sent = this.#sentNow(copies);
-    const heartbeat = this.#nextHeartbeat(copies, comparedSlot);
-    heartbeat.grantedReads = grantReads(copies, this.parts.ownership.ring);
-    this.#heartbeats.set(heartbeat.number, sent);
-    for (const progress of copies) progress.askedMs ??= sent.sentMs;
-    this.#send({ heartbeat });
-  }
-
-  /**
-   * Whether heartbeats would queue behind records. A stream that is stuck, as on a link that loses large packets, gets
-   * no bypass: leases would hide that no write can commit.
-   */
-  #needsBypass(): boolean {
-    if (this.#unackedBytes < BACKLOG_BYTES) return false;
-    const [oldest] = this.#heartbeats.values();
-    const movedMs = Math.max(this.#ackedMs, oldest?.sentMs ?? Infinity);
-    return this.parts.clock.monotonicMs() - movedMs < OUTAGE_MS;
-  }
-
-  /** Sends a heartbeat by the bypass, for the slots in which the follower is in sync. It only renews leases, and confirms. */
-  #beatPastRecords(all: readonly Progress[]): void {
-    const copies = all.filter(({ counts }) => counts);
-    if (copies.length === 0) return;
-    const { sentMs, sentWallMs, asks } = this.#sentNow(copies);
-    this.#bypass.send(this.#nextHeartbeat(copies), ({ refusedSlots }) => {
-      for (const [i, progress] of copies.entries()) {
-        const isGranted = this.#slots.get(progress.slot) === progress &&
-          !refusedSlots.includes(progress.slot);
-        if (!isGranted) continue;
-        progress.owner.leaseRenewed(progress, sentMs, sentWallMs);
-        progress.owner.confirmedBy(progress, asks[i]!);
-      }
-      this.#confirmRest();
-    });
-  }
-
-  #sentNow(copies: readonly Progress[]): SentHeartbeat {
-    const { clock } = this.parts;
-    const asks = copies.map(({ owner }) => owner.asks);
-    return { sentMs: clock.monotonicMs(), sentWallMs: clock.wallMs(), copies, asks };
-  }
-
-  #nextHeartbeat(copies: readonly Progress[], comparedSlot?: number): Heartbeat {
-    const { ownership } = this.parts;
-    const number = ++this.#heartbeatNumber;
-    const slots = copies.map(({ slot }) => slot);
-    const epochs = copies.map(({ owner }) => owner.epoch);
-    const committedLsns = copies.map(({ owner }) => owner.committedLsn);
-    const clocks = ownership.clocks.forHeartbeat(slots, this.#wallAheadMs);
-    const { transfer } = this;
-    const isStartingIndexes = this.parts.builds.isStarting || undefined;
-    return { number, epochs, committedLsns, comparedSlot, transfer, isStartingIndexes, ...clocks };
-  }
-
-  #leaseRenewed(reply: HeartbeatReply): void {
-    const { number, refusedSlots, refusedEpochs, digest, stopping } = reply;
-    const heartbeat = this.#heartbeats.get(number);
-    if (heartbeat === undefined) return;
-    for (const earlier of this.#heartbeats.keys()) if (earlier <= number) this.#heartbeats.delete(earlier);
-    const nowMs = this.parts.clock.monotonicMs();
-    this.#patience.answered(nowMs - heartbeat.sentMs, nowMs);
-    this.#roundTrips.add(nowMs - heartbeat.sentMs, nowMs);
-    this.parts.roundTrips.observe(nowMs - heartbeat.sentMs);
-    const refused = new Map(refusedSlots.map((slot, i) => [slot, refusedEpochs[i]!]));
-    const released = releasedBy(reply);
-    const asked = reply.readRequest && new Set(reply.readRequest.slots);
-    const unbuilt = new Set(reply.unbuilt?.slots);
-    for (const [i, progress] of heartbeat.copies.entries()) {
-      const { owner, slot } = progress;
-      // The reply counts only for the epoch that the heartbeat named.
-      if (this.#slots.get(slot) !== progress) continue;
-      progress.askedMs = undefined;
-      progress.downSinceMs = undefined;
-      progress.isStopping = stopping;
-      progress.lacksIndexes = unbuilt.has(slot);
-      progress.memoryShare = reply.memoryShare ?? 0;
-      progress.diskShortage = reply.diskShortage
-        ? `at the follower ${this.address}, ${reply.diskShortage}`
-        : undefined;
-      const epoch = refused.get(slot);
-      if (epoch !== undefined) {
-        this.parts.ownership.heard(slot, epoch);
-        continue;
-      }
-      const readers = released.get(slot);
-      if (readers !== undefined) owner.released(readers);
-      owner.readGrants.replied(progress, number, asked?.has(slot) ?? false, nowMs);
-      owner.leaseRenewed(progress, heartbeat.sentMs, heartbeat.sentWallMs);
-      owner.confirmedBy(progress, heartbeat.asks[i]!);
-      if (digest?.slot === slot) this.parts.compared(progress, digest);
-    }
-    this.#troubles.review();
-    if (reply.readRequest !== undefined) this.#heardReads(reply.readRequest);
-    if (stopping) this.parts.wake();
-    if (reply.wallMs !== undefined) this.#heardWallClock(reply.wallMs);
-  }
-
-  #heardReads({ readSlots, readNames }: ReadRequest): void {
-    for (const [i, name] of readNames.entries()) {
-      if (this.#slots.has(readSlots[i]!)) this.parts.keyRead(readSlots[i]!, readBinary(name));
-    }
-  }
-
-  /**
-   * Records how far the follower's wall clock is ahead. The follower needs that bound to tell skew from delay, so the
-   * first one is sent at once.
-   */
-  #heardWallClock(wallMs: number): void {
-    const isFirst = this.#wallAheadMs === undefined;
-    this.#wallAheadMs = wallMs - this.parts.clock.wallMs();
-    if (isFirst) this.#beat();
   }
 
   // Catching up.
@@ -512,7 +340,7 @@ export class Link implements Incoming<ReplicateReply> {
     const asked = [...this.#slots.values()].filter((progress) => progress.ask(nowMs));
     if (asked.length === 0) return;
     this.#send({ queries: asked.map(({ slot, owner: { epoch } }) => ({ slot, epoch })) });
-    this.#beat();
+    this.#heartbeats.beat();
   }
 
   #positioned(position: SlotPosition): void {
@@ -635,9 +463,7 @@ export class Link implements Incoming<ReplicateReply> {
     for (const progress of told) this.#unreported.delete(progress);
     const committedSlots = told.map(({ slot }) => slot);
     const committedLsns = told.map(({ owner }) => owner.committedLsn);
-    // A confirmation that is due rides along, unless it would arrive only with the last of many bytes.
-    const isShort = this.#unackedBytes + records.length < BACKLOG_BYTES;
-    const heartbeat = isShort && this.parts.isConfirmDue() ? this.#nextBrief() : undefined;
+    const heartbeat = this.#heartbeats.toRideWith(records);
     const number = this.#sending(records, marks, false);
     this.#send({ number, heartbeat, records, committedSlots, committedLsns });
   }
@@ -692,11 +518,4 @@ export class Link implements Incoming<ReplicateReply> {
     this.#snapshots.acked(acked.filter(({ isOfSnapshot }) => isOfSnapshot).length);
     this.#flush();
   }
-}
-
-/** The slots that a former owner has released in this reply, each with its readers. */
-function releasedBy({ releasedSlots, releasedReaders }: HeartbeatReply): Map<number, NodeRef[]> {
-  const released = new Map<number, NodeRef[]>(releasedSlots.map((slot) => [slot, []]));
-  releasedReaders?.nodes.forEach((node, i) => released.get(releasedReaders.slots[i]!)?.push(node));
-  return released;
 }

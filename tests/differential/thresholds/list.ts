@@ -38,6 +38,7 @@ import * as sendBuffer from "../../../core/node/redis/send_buffer.ts";
 import * as searchService from "../../../core/node/search/service.ts";
 import * as slotScan from "../../../core/node/search/slot_scan.ts";
 import * as rdbInput from "../../../core/rdb/input.ts";
+import * as heartbeats from "../../../core/replication/heartbeats.ts";
 import * as link from "../../../core/replication/link.ts";
 import * as snapshotSender from "../../../core/replication/snapshot_sender.ts";
 import * as batch from "../../../core/router/batch.ts";
@@ -224,7 +225,7 @@ export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, n
   },
   twoReplicas: {
     changedBytes: {
-      BACKLOG_BYTES: link.BACKLOG_BYTES, // Heartbeats take the bypass.
+      BACKLOG_BYTES: heartbeats.BACKLOG_BYTES, // Heartbeats take the bypass.
       LINK_BATCH_BYTES: link.BATCH_BYTES, // Replication needs a second batch.
       LINK_WINDOW_BYTES: link.WINDOW_BYTES, // Replication waits for acknowledgements.
     },

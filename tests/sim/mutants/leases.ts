@@ -4,7 +4,7 @@ import { type Mutant, mutantsOf, type Row } from "./mutant.ts";
 
 const test = "tests/unit/node/late_followers_test.ts";
 const OWNER = "replication/slot_owner.ts";
-const LINK = "replication/link.ts";
+const HEARTBEATS = "replication/heartbeats.ts";
 const STOPPED = "a late follower stops the slot";
 
 function skipped(what: string, file: string, find: string, replace: string): Row {
@@ -94,17 +94,23 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
       "",
       "one slow fsync causes a failover",
     ],
-    ["heartbeats: there is no bypass", LINK, "< BACKLOG_BYTES)", "< Infinity)", "large writes delay reads"],
+    [
+      "heartbeats: there is no bypass",
+      HEARTBEATS,
+      "< BACKLOG_BYTES)",
+      "< Infinity)",
+      "large writes delay reads",
+    ],
     [
       "heartbeats: the bypass ignores refusals",
-      LINK,
+      HEARTBEATS,
       "!refusedSlots.includes(progress.slot)",
       "true",
       "a deposed owner keeps its lease",
     ],
     [
       "heartbeats: an acknowledgement is no sign of life",
-      LINK,
+      "replication/link.ts",
       "this.#ackedMs = nowMs;",
       "",
       "large writes drive a follower out",

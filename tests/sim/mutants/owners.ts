@@ -79,7 +79,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a lease counts from the heartbeat's reply",
-    file: "core/replication/link.ts",
+    file: "core/replication/heartbeats.ts",
     find: "owner.leaseRenewed(progress, heartbeat.sentMs, heartbeat.sentWallMs);",
     replace: "owner.leaseRenewed(progress, this.parts.clock.monotonicMs(), this.parts.clock.wallMs());",
     why: "after a delayed reply or a pause, the owner's lease outlasts the follower's",

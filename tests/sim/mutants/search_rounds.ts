@@ -60,7 +60,7 @@ export const SEARCH_ROUNDS_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core", { test: "tests/unit/search/planned_work_test.ts", filter: "wait for a restarted" }, [
     [
       "a hand-over does not wait for indexes",
-      "replication/link.ts",
+      "replication/heartbeats.ts",
       "unbuilt.has(slot)",
       "false",
       "a rolling restart stops searches",

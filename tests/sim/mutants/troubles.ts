@@ -23,8 +23,8 @@ export const TROUBLE_MUTANTS: readonly Mutant[] = [
   ]),
   ...foundBy("replication/replicator", "is a trouble meanwhile", [
     "troubles: a follower's refusals outlast its recovery",
-    "replication/link.ts",
-    "this.#troubles.review();",
+    "replication/heartbeats.ts",
+    "this.troubles.review();",
     "",
     "a healthy cluster is called degraded",
   ]),
