@@ -13,11 +13,21 @@ const NICENESS = constants.priority.PRIORITY_BELOW_NORMAL;
  * priority before that, but a compiled kv has no start script.
  */
 export function lowerPriority(): void {
+  // A thread that has not been lowered yet may start another, which the list lacks.
+  while (lowerListedThreads());
+}
+
+/** Returns whether it has changed a priority. */
+function lowerListedThreads(): boolean {
   const threads = askShell("cd /proc/$PPID/task && echo *")?.match(/\d+/g)?.map(Number) ?? [];
+  let hasChanged = false;
   for (const thread of [Deno.pid, ...threads]) {
     // The thread may have ended meanwhile.
     quietly(() => {
-      if (getPriority(thread) < NICENESS) setPriority(thread, NICENESS);
+      if (getPriority(thread) >= NICENESS) return;
+      setPriority(thread, NICENESS);
+      hasChanged = true;
     });
   }
+  return hasChanged;
 }
