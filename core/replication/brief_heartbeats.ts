@@ -1,6 +1,7 @@
 /** The heartbeats that only confirm reads. They cost both ends little, since they renew no lease and report nothing. */
 
 import type { Cancel, Clock } from "../platform/ports.ts";
+import type { ConfirmationTiming } from "./confirmation_timing.ts";
 import type { Ownership } from "./ownership.ts";
 import type { Progress } from "./progress.ts";
 import type { Heartbeat, HeartbeatReply } from "../../proto/gen/kv/v1/cluster.ts";
@@ -37,7 +38,7 @@ interface BriefParts {
   readonly clock: Clock;
   readonly ownership: Pick<Ownership, "heard">;
   /** Has {@link BriefHeartbeats.next} called again. */
-  readonly confirmSoon: () => void;
+  readonly timing: Pick<ConfirmationTiming, "again">;
 }
 
 /** The brief heartbeats on the stream to one follower. */
@@ -72,20 +73,23 @@ export class BriefHeartbeats {
   #retryAfter(delayMs: number): void {
     this.#cancelGap ??= this.parts.clock.after(delayMs, () => {
       this.#cancelGap = undefined;
-      this.parts.confirmSoon();
+      this.parts.timing.again();
     });
   }
 
-  /** Handles the reply if it is to a brief heartbeat, and returns whether it was. */
-  take({ number, refusedSlots, refusedEpochs }: HeartbeatReply): boolean {
-    if (this.#sent[0]?.number !== number) return false;
+  /** Handles the reply if it is to a brief heartbeat, and returns how many reads that covered. Otherwise undefined. */
+  take({ number, refusedSlots, refusedEpochs }: HeartbeatReply): number | undefined {
+    if (this.#sent[0]?.number !== number) return undefined;
     const { copies, asks } = this.#sent.shift()!;
-    for (const [i, copy] of copies.entries()) {
+    let reads = 0;
+    for (let i = 0; i < copies.length; i++) {
+      const copy = copies[i]!;
+      reads += Math.max(0, asks[i]! - copy.confirmedAsks);
       const refusal = refusedSlots.indexOf(copy.slot);
       if (refusal >= 0) this.parts.ownership.heard(copy.slot, refusedEpochs[refusal]!);
       else copy.owner.confirmedBy(copy, asks[i]!);
     }
-    return true;
+    return reads;
   }
 
   /** Forgets the heartbeats in flight, because their stream has ended. The next one begins with a whole heartbeat. */

@@ -10,6 +10,7 @@ import { hasBriefHeartbeats } from "../ring/features.ts";
 import type { NodeRef } from "../ring/ring.ts";
 import { BriefHeartbeats, unconfirmedOf } from "./brief_heartbeats.ts";
 import type { Bypass } from "./bypass.ts";
+import type { ConfirmationTiming } from "./confirmation_timing.ts";
 import type { FollowerTroubles } from "./follower_troubles.ts";
 import type { IndexBuilds } from "./index_builds.ts";
 import type { Ownership } from "./ownership.ts";
@@ -33,10 +34,8 @@ export interface HeartbeatParts {
   readonly keyRead: (slot: number, name: string) => void;
   /** Called when something has changed that may call for a proposal to the master. */
   readonly wake: () => void;
-  /** Has {@link Heartbeats.confirm} called at the end of this turn. */
-  readonly confirmSoon: () => void;
-  /** Whether that call is due. */
-  readonly isConfirmDue: () => boolean;
+  /** Decides when {@link Heartbeats.confirm} is called. */
+  readonly timing: ConfirmationTiming;
 }
 
 /** The stream that heartbeats share with records. */
@@ -105,13 +104,14 @@ export class Heartbeats {
   /** Returns a confirmation that is due, to be sent with these records, unless it would arrive only after many bytes. */
   toRideWith(records: Uint8Array): Heartbeat | undefined {
     const isShort = this.stream.unackedBytes + records.length < BACKLOG_BYTES;
-    return isShort && this.parts.isConfirmDue() ? this.#nextBrief() : undefined;
+    return isShort && this.parts.timing.isDue ? this.#nextBrief() : undefined;
   }
 
   /** Handles a reply that has arrived on the stream. */
   replied(reply: HeartbeatReply): void {
-    if (!this.#brief.take(reply)) this.#leaseRenewed(reply);
-    this.#confirmRest();
+    const confirmedReads = this.#brief.take(reply);
+    if (confirmedReads === undefined) this.#leaseRenewed(reply);
+    this.#confirmRest(confirmedReads);
   }
 
   streamEnded(): void {
@@ -124,9 +124,13 @@ export class Heartbeats {
     this.#brief.forget();
   }
 
-  /** Follows a reply to a heartbeat up with another, if replies to clients have begun to wait since it was sent. */
-  #confirmRest(): void {
-    if (unconfirmedOf(this.stream.slots).length > 0) this.parts.confirmSoon();
+  /** Has a reply to a heartbeat followed up with another, if replies to clients have begun to wait since it was sent. */
+  #confirmRest(confirmedReads = 0): void {
+    let waitingReads = 0;
+    for (const { owner, confirmedAsks } of unconfirmedOf(this.stream.slots)) {
+      waitingReads += owner.asks - confirmedAsks;
+    }
+    this.parts.timing.answered(confirmedReads, waitingReads);
   }
 
   get #takesBrief(): boolean {

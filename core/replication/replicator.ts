@@ -19,6 +19,7 @@ import {
   withheldFor,
 } from "./changes.ts";
 import { Comparison } from "./comparison.ts";
+import { ConfirmationTiming } from "./confirmation_timing.ts";
 import { Link, type LinkParts } from "./link.ts";
 import type { Limits, Progress } from "./progress.ts";
 import { rank, sickMembersOf } from "./ranking.ts";
@@ -61,8 +62,7 @@ type OwnLinkParts =
   | "compared"
   | "keyRead"
   | "wake"
-  | "confirmSoon"
-  | "isConfirmDue";
+  | "timing";
 
 interface ReplicatorParts extends Omit<LinkParts, OwnLinkParts> {
   readonly transferBytesPerSecond: number;
@@ -88,6 +88,7 @@ export class Replicator {
   readonly #links = new Map<string, Link>();
   readonly #comparison: Comparison;
   readonly #rounds: Rounds;
+  readonly #timing: ConfirmationTiming;
   readonly #budget: TransferBudget;
   /** The intended owner and followers of each slot, by the newest ring. */
   #placement: Placement | undefined;
@@ -101,7 +102,6 @@ export class Replicator {
   /** How far the wall clock was ahead of the monotonic one at the last heartbeat. */
   #wallAheadMs: number | undefined;
   #cancelWake: Cancel | undefined;
-  #isConfirmDue = false;
   #proposing = false;
   #retiring = false;
   #stopped = false;
@@ -111,6 +111,7 @@ export class Replicator {
     const wrong = (follower: Progress, reason: string) => this.#mismatched(follower, reason);
     this.#comparison = new Comparison({ ...parts, wrong });
     this.#rounds = new Rounds(clock);
+    this.#timing = new ConfirmationTiming(clock, () => this.#links.forEach((link) => link.confirm()));
     this.#budget = new TransferBudget(parts.transferBytesPerSecond);
     ownership.onRing((ring) => this.#adopt(ring));
     ownership.onEnd((slot) => {
@@ -176,17 +177,10 @@ export class Replicator {
     );
   }
 
-  /** Has the followers confirm the replies that wait for it. Those of all slots in this turn share one heartbeat. */
+  /** Has the followers confirm a reply that has just begun to wait for that. */
   confirm(): void {
-    if (this.#isConfirmDue) return;
-    this.#isConfirmDue = true;
-    this.parts.clock.afterTurn(this.#confirmNow);
+    this.#timing.asked();
   }
-
-  readonly #confirmNow = (): void => {
-    this.#isConfirmDue = false;
-    for (const link of this.#links.values()) link.confirm();
-  };
 
   stop(): void {
     this.#stopped = true;
@@ -263,8 +257,7 @@ export class Replicator {
         compared,
         keyRead: (slot, name) => this.#keysRead.emit(slot, name),
         wake: () => this.#wake(),
-        confirmSoon: () => this.confirm(),
-        isConfirmDue: () => this.#isConfirmDue,
+        timing: this.#timing,
       },
       to,
       address,

@@ -137,7 +137,7 @@ const CONFIRMED = mutantsOf("core", { test: "tests/unit/router/confirmed_reads_t
     "else if (true)",
     "EXEC fails without a reason",
   ],
-  ["confirmed: an answer covers later reads", BRIEF, "asks[i]!", "copy.owner.asks", STALE],
+  ["confirmed: an answer covers later reads", BRIEF, "(copy, asks[i]!)", "(copy, copy.owner.asks)", STALE],
   ["confirmed: a refusal confirms", BRIEF, "refusal >= 0", "false", STALE],
   ["confirmed: a failure confirms", WAITING, "error !== undefined", "false", STALE],
   [
@@ -149,4 +149,18 @@ const CONFIRMED = mutantsOf("core", { test: "tests/unit/router/confirmed_reads_t
   ],
 ]);
 
-export const DIRECT_MUTANTS: readonly Mutant[] = [...UNDER_LEASES, ...CONFIRMED];
+const TIMING = "confirmation_timing.ts";
+
+const TIMED = mutantsOf("core/replication", { test: "tests/unit/replication/confirmation_timing_test.ts" }, [
+  ["confirmed: a hold has no end", TIMING, "this.#expectedReads = 0;", "", "a read waits for other reads"],
+  ["confirmed: no heartbeat is held", TIMING, "this.#expectedReads > 0", "false", "a crowd's reads are slow"],
+  [
+    "confirmed: holds in vain go on",
+    TIMING,
+    "this.#answersToSkip = this.#backoff;",
+    "",
+    "each read after a pipeline is late",
+  ],
+]);
+
+export const DIRECT_MUTANTS: readonly Mutant[] = [...UNDER_LEASES, ...CONFIRMED, ...TIMED];
