@@ -91,28 +91,11 @@ function set(
   if (applies && expiry?.isPast) deleteKey(session, key);
   if (!applies || expiry?.isPast) return reply;
   const storing = overwriteString(session, key, text, ttl === "keepttl" ? old?.expiresAtMs : expiry?.atMs);
-  // With `andThen`, each SET would allocate a closure.
-  if (storing !== undefined) return finishSet(storing, session, key, expiry !== undefined, reply);
-  notifySet(session, key, expiry !== undefined);
-  return reply;
-}
-
-/** Runs the steps that store a long value, and then ends as any SET does. */
-function* finishSet(
-  storing: Steps<void>,
-  session: Session,
-  key: string,
-  setsTtl: boolean,
-  reply: Reply,
-): Steps<Reply> {
-  yield* storing;
-  notifySet(session, key, setsTtl);
-  return reply;
-}
-
-function notifySet(session: Session, key: string, setsTtl: boolean): void {
-  session.notify("$", "set", session.db, key);
-  if (setsTtl) session.notify("g", "expire", session.db, key);
+  return andThen(storing, () => {
+    session.notify("$", "set", session.db, key);
+    if (expiry !== undefined) session.notify("g", "expire", session.db, key);
+    return reply;
+  });
 }
 
 function setWithTtl(form: TimeForm): RedisCommand["run"] {
