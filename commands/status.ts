@@ -79,7 +79,7 @@ const PAUSE_SHOWN_MS = 100;
 
 /**
  * Formats a server for --verbose, as in `master 127.0.0.1:9666 active, up 12 s, ring 4, coordinator connected, kv
- * 0.9.0`, with a line for each follower.
+ * 0.10.0`, with a line for each follower.
  */
 function serverText(ring: Ring | undefined, server: ServerStatus): string {
   const { address, node, reply, error, sync } = server;
