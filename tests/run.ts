@@ -9,7 +9,7 @@ import { removeAbandonedNetworks } from "./e2e/harness/network.ts";
 import { labelOf, readDurations, writeDurations } from "./runner/durations.ts";
 import { execute, type Result } from "./runner/execute.ts";
 import { UsageError } from "./runner/flags.ts";
-import { buildJob, type Job, PROJECT, stages } from "./runner/jobs.ts";
+import { buildJob, type Job, PROJECT, SLOW_UNIT_SECONDS, stages } from "./runner/jobs.ts";
 import { runPool } from "./runner/pool.ts";
 import { explainSkips, provision, toolsOf } from "./runner/provision.ts";
 import { type Choice, select } from "./runner/selection.ts";
@@ -73,7 +73,8 @@ function ordered(jobs: readonly Job[]): Job[] {
 function record(results: readonly Result[]): void {
   const all = readDurations();
   for (const { job, seconds, failed } of results) {
-    if (failed === 0) all[labelOf(job)] = job.load === "cpu" && seconds < 5 ? undefined : Math.ceil(seconds);
+    const isShort = job.load === "cpu" && seconds < SLOW_UNIT_SECONDS;
+    if (failed === 0) all[labelOf(job)] = isShort ? undefined : Math.ceil(seconds);
   }
   writeDurations(all, STAGES.flatMap(({ jobs }) => jobs.map(labelOf)));
 }
