@@ -22,6 +22,8 @@ export interface Task {
   readonly title: string;
   /** The operations of one round. */
   readonly operations: number;
+  /** Replaces the rounds of its application. */
+  readonly rounds?: number;
   /** The connections that share them. Default: 1. */
   readonly clients?: number;
   readonly timeout?: Timeout;

@@ -174,6 +174,8 @@ export function forum(): Application {
       {
         title: "forum: a search in all boards",
         operations: 5,
+        // Most of its code runs a few times in each search, so V8 is still compiling after 45 of them.
+        rounds: 36,
         operation: (random) => search(random, [wordKey(random), "search:boards"], [ALL_BOARDS]),
       },
     ],

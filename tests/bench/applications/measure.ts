@@ -148,5 +148,5 @@ export async function* measure(
     costs.push({ coldMs: await cpuMsWhenIdle([server]), warmMs: undefined, waitMs });
   }
   if (showsStart) yield { title: startTitle, costs };
-  for (const task of tasks) yield await runTask(servers, task, rounds);
+  for (const task of tasks) yield await runTask(servers, task, task.rounds ?? rounds);
 }
