@@ -29,6 +29,8 @@ export class ConfirmationTiming {
   #expectedReads = 0;
   /** Set while a reply waits for a heartbeat that is held. */
   #cancelHold: Cancel | undefined;
+  /** Whether the hold's time is up. It then ends with the turn, even if an answer in that turn expects more reads. */
+  #isHoldOver = false;
   /** Whether no read has come since the hold began, as when the crowd was one client's pipeline. */
   #isHoldInVain = false;
   /** How many of the next answers to a crowd begin no hold. */
@@ -79,6 +81,7 @@ export class ConfirmationTiming {
 
   readonly #endTurn = (): void => {
     this.#isScheduled = false;
+    if (this.#isHoldOver) this.#expectedReads = 0;
     if (this.#expectedReads > 0) return this.#hold();
     if (this.#cancelHold !== undefined) this.#endHold();
     this.send();
@@ -88,7 +91,7 @@ export class ConfirmationTiming {
     if (this.#cancelHold !== undefined) return;
     this.#isHoldInVain = true;
     this.#cancelHold = this.clock.after(HOLD_MS, () => {
-      this.#expectedReads = 0;
+      this.#isHoldOver = true;
       this.#schedule();
     });
   }
@@ -96,6 +99,7 @@ export class ConfirmationTiming {
   #endHold(): void {
     this.#cancelHold?.();
     this.#cancelHold = undefined;
+    this.#isHoldOver = false;
     if (this.#isHoldInVain) {
       this.#answersToSkip = this.#backoff;
       this.#backoff = Math.min(BACKOFF_MAX, 2 * this.#backoff + 1);

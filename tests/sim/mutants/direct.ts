@@ -152,7 +152,7 @@ const CONFIRMED = mutantsOf("core", { test: "tests/unit/router/confirmed_reads_t
 const TIMING = "confirmation_timing.ts";
 
 const TIMED = mutantsOf("core/replication", { test: "tests/unit/replication/confirmation_timing_test.ts" }, [
-  ["confirmed: a hold has no end", TIMING, "this.#expectedReads = 0;", "", "a read waits for other reads"],
+  ["confirmed: a hold has no end", TIMING, "this.#isHoldOver = true;", "", "a read waits for other reads"],
   ["confirmed: no heartbeat is held", TIMING, "this.#expectedReads > 0", "false", "a crowd's reads are slow"],
   [
     "confirmed: holds in vain go on",

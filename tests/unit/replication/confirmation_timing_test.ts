@@ -34,7 +34,7 @@ function timed() {
     clock.advance(HOLD_MS);
     clock.advance(0);
   };
-  return { timing, covered, ask, turn, answer, waitOutHold };
+  return { clock, timing, covered, ask, turn, answer, waitOutHold };
 }
 
 Deno.test("confirmation timing: the reads of a turn share a heartbeat, and a few are never held", () => {
@@ -80,6 +80,19 @@ Deno.test("confirmation timing: a hold ends without further reads", () => {
   turn(1);
   waitOutHold();
   assertEquals(covered, [50, 1]);
+});
+
+Deno.test("confirmation timing: a hold ends although another follower answers in its last turn", () => {
+  const { clock, covered, turn, answer } = timed();
+  turn(50);
+  answer();
+  turn(1);
+  clock.advance(HOLD_MS);
+  answer();
+  turn(0);
+  assertEquals(covered, [50, 1]);
+  turn(1);
+  assertEquals(covered, [50, 1, 1]);
 });
 
 Deno.test("confirmation timing: nothing is held if as many reads have come as were confirmed", () => {
