@@ -161,8 +161,9 @@ export async function upgradeFromLastRelease(release: Release): Promise<void> {
     helm install kv ~/scripts/helm --set ${SMALL_PODS},passwordSecret=old,typo=1 --wait`,
   );
   const claims = await release.fields("pvc", ".metadata.uid");
+  await release.assertRefused("", /set reads=confirmed/);
   await release.writer.during(async () => {
-    assertMatch(await release.upgrade(""), /ignores them: typo/);
+    assertMatch(await release.upgrade("--set reads=confirmed"), /ignores them: typo/);
     await release.run("kubectl rollout status statefulset/kv");
     await release.settled();
   });
