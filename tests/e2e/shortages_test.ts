@@ -5,10 +5,13 @@ import { freePort } from "./harness/ports.ts";
 import { runKv, settles, type SpawnOptions, TempDirectory } from "./harness/process.ts";
 import { ServerMachine } from "./harness/servers.ts";
 import { Connection } from "../differential/resp.ts";
+import { SINGLE_SLOT_KEYS_MAX } from "../../core/txn/execution/run_misses.ts";
 
 const SCRIPT = ["eval", "return 1", "0"];
+/** A command on this many keys runs in a thread. */
+const MANY_KEYS = SINGLE_SLOT_KEYS_MAX + 1000;
 /** It needs a thread, and Lua in that thread. */
-const LARGE = ["eval", "for i = 1, 40000 do redis.call('set', i, i) end return 1", "0"];
+const LARGE = ["eval", `for i = 1, ${MANY_KEYS} do redis.call('set', i, i) end return 1`, "0"];
 const OPEN_FILES = 400;
 
 /** A server with every kind of port, and one client. Its log is a file, which it must be able to write at any time. */
@@ -30,6 +33,7 @@ async function startServer(cleanup: AsyncDisposableStack, options: SpawnOptions 
     server,
     ports,
     path,
+    client,
     send,
     ask: async (...words: string[]) => (await send(...words)).text!,
     logs: (line: RegExp) => settles(`${line}`, () => assertMatch(Deno.readTextFileSync(`${path}/log`), line)),
@@ -78,7 +82,7 @@ Deno.test("shortages: more clients than open files leave the storage what it nee
 
 Deno.test("shortages: no failure outlasts a time without any file descriptor", async () => {
   await using cleanup = new AsyncDisposableStack();
-  const { server, ports, path, ask, logs, limit } = await startServer(cleanup);
+  const { server, ports, path, client, ask, logs, limit } = await startServer(cleanup);
   const unixSocket = { transport: "unix", path: `${path}/socket` } as const;
   const before = await limit("nofile", 3);
   // On each port an accept fails.
@@ -86,10 +90,10 @@ Deno.test("shortages: no failure outlasts a time without any file descriptor", a
   cleanup.use(await Deno.connect(unixSocket));
   await logs(/the process is out of file descriptors/);
   assertEquals(await ask("set", "key", "value"), "OK");
-  const pairs = Array.from({ length: 34_000 }, (_, i) => `${i}`);
+  const pairs = Array.from({ length: 2 * MANY_KEYS }, (_, i) => `${i}`);
   // They need Lua, a file and a thread.
   for (const command of [SCRIPT, ["save"], ["msetnx", ...pairs]]) {
-    assertMatch(await ask(...command), /out of file descriptors/, command[0]);
+    assertMatch((await client.send([command]))[0]!.text!, /out of file descriptors/, command[0]);
   }
 
   await limit("nofile", before);

@@ -6,6 +6,7 @@ import { KvProcess, pause, runKv, TempDirectory } from "../harness/process.ts";
 import { ServerMachine } from "../harness/servers.ts";
 import { redisReplies } from "../redis/inline.ts";
 import { needs } from "../../runner/tools.ts";
+import { SINGLE_SLOT_KEYS_MAX } from "../../../core/txn/execution/run_misses.ts";
 
 /** Deno ends a thread for file operations after 10 idle seconds. */
 const IDLE_MS = 12_000;
@@ -27,7 +28,7 @@ Deno.test("shortages: an idle server that can start no thread still writes", nee
   const address = await server.ready("redis");
   const limit = (threads: string) =>
     succeeds("setpriv", ...user, "prlimit", "--pid", `${server.pid}`, `--nproc=${threads}:`);
-  const large = `EVAL "for i = 1, 40000 do redis.call('set', i, i) end return 1" 0`;
+  const large = `EVAL "for i = 1, ${SINGLE_SLOT_KEYS_MAX + 1000} do redis.call('set', i, i) end return 1" 0`;
   await limit("1");
   await pause(IDLE_MS);
   assertEquals(await redisReplies(address, `SET key ${"x".repeat(50_000)}`, "SAVE"), "+OK +OK");
