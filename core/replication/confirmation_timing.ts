@@ -25,6 +25,8 @@ export class ConfirmationTiming {
   #isScheduled = false;
   /** How many reads in a row have had a heartbeat to themselves. */
   #loneReads = 0;
+  /** Whether a read has come since the last answer. The next one is then not alone. */
+  #awaitsAnswer = false;
   /** While this is positive, the heartbeat is held for so many further reads. */
   #expectedReads = 0;
   /** Set while a reply waits for a heartbeat that is held. */
@@ -53,13 +55,15 @@ export class ConfirmationTiming {
   asked(): void {
     this.#expectedReads--;
     this.#isHoldInVain = false;
-    if (this.isDue) this.#loneReads = 0;
+    if (this.isDue || this.#awaitsAnswer) this.#loneReads = 0;
+    this.#awaitsAnswer = true;
     if (++this.#loneReads > LONE_READS) this.send();
     else this.#schedule();
   }
 
   /** Notes that a follower has confirmed so many reads, and that so many others still wait for it. */
   answered(confirmedReads: number, waitingReads: number): void {
+    this.#awaitsAnswer = false;
     if (confirmedReads >= CROWD_READS) {
       if (this.#answersToSkip > 0) this.#answersToSkip--;
       else this.#expectedReads = CROWD_SHARE * confirmedReads - waitingReads;

@@ -47,15 +47,14 @@ Deno.test("confirmation timing: the reads of a turn share a heartbeat, and a few
   assertEquals(covered, [CROWD_READS - 1, 1]);
 });
 
-Deno.test("confirmation timing: a lone client's heartbeat leaves at once, until another client joins", () => {
-  const { timing, covered, ask, turn, answer } = timed();
+Deno.test("confirmation timing: a lone client's heartbeat leaves at once, but no second one in that turn", () => {
+  const { covered, ask, turn, answer } = timed();
   for (let i = 0; i < LONE_READS; i++) {
     turn(1);
     answer();
   }
   ask(1);
   assertEquals(covered.length, LONE_READS + 1);
-  timing.answered(1, 1);
   ask(2);
   assertEquals(covered.length, LONE_READS + 1);
   turn(0);
