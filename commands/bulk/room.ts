@@ -3,6 +3,7 @@
 import type { LoadOptions } from "./options.ts";
 import type { Client } from "../../core/client/api.ts";
 import { KvError } from "../../core/platform/errors.ts";
+import type { Clock } from "../../core/platform/ports.ts";
 import { systemClock } from "../../core/platform/system.ts";
 import { hasUnfinishedLoad, limitForMasters, NO_MAXMEMORY } from "../../core/ring/maxmemory.ts";
 import { fitMaxmemory, LoadLease } from "../../core/router/maxmemory.ts";
@@ -26,12 +27,13 @@ export async function withRoom(
   client: Client,
   { isWhole, redisBytes, masterLimits = [] }: Load,
   write: () => Promise<void>,
+  clock: Clock = systemClock,
 ): Promise<void> {
   const ring = await client.ring();
   const { maxmemory = NO_MAXMEMORY } = ring;
   const bytes = maxmemory.bytes || maxmemory.raisedFrom;
   if (bytes === undefined) return await write();
-  const parts = { client, clock: systemClock };
+  const parts = { client, clock };
   using lease = new LoadLease(parts);
   const takesAll = isWhole && (hasUnfinishedLoad(ring) || replaces || await isEmpty(client));
   const isSuspended = takesAll && await lease.take();
@@ -45,19 +47,17 @@ export async function withRoom(
     io.err(said === undefined ? "maxmemory holds again" : `warning: ${said}`);
   }
   const evicted = await evictedKeys(client) - evictedBefore;
-  if (!isSuspended) {
-    if (evicted > 0) {
-      io.err(`warning: maxmemory is reached, so at least ${evicted} keys were evicted meanwhile`);
-    }
-    return;
-  }
-  if (evicted > 0) {
+  // The count alone proves no lapse: it includes evictions that were in flight, and earlier ones of a new owner.
+  if (evicted > 0 && lease.mayHaveLapsed) {
     throw new KvError(
       "unavailable",
       `the suspension of maxmemory could not be renewed in time, so at least ${evicted} keys were evicted`,
     );
   }
-  await lease.release();
+  if (evicted > 0) {
+    io.err(`warning: maxmemory is reached, so at least ${evicted} keys were evicted meanwhile`);
+  }
+  if (isSuspended) await lease.release();
 }
 
 async function isEmpty(client: Client): Promise<boolean> {

@@ -4,7 +4,13 @@ import type { Client } from "../client/api.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Cancel, Clock } from "../platform/ports.ts";
 import { Serial } from "../platform/serial.ts";
-import { limitThatFits, raisedTo, raiseText, SUSPENSION_RENEWAL_MS } from "../ring/maxmemory.ts";
+import {
+  limitThatFits,
+  raisedTo,
+  raiseText,
+  SUSPENSION_MS,
+  SUSPENSION_RENEWAL_MS,
+} from "../ring/maxmemory.ts";
 import type { Ring } from "../ring/ring.ts";
 import type { Maxmemory } from "../../proto/gen/kv/v1/ring.ts";
 
@@ -56,8 +62,16 @@ export async function fitMaxmemory(
 export class LoadLease implements Disposable {
   readonly #requests = new Serial();
   #cancelRenewals: Cancel | undefined;
+  /** The lease holds at least until this time, counted from when its last successful renewal was sent. */
+  #untilMs = Infinity;
+  #wasRenewedLate = false;
 
   constructor(private readonly parts: Parts) {}
+
+  /** Whether `maxmemory` may have held at some time since the lease was taken. */
+  get mayHaveLapsed(): boolean {
+    return this.#wasRenewedLate || this.parts.clock.monotonicMs() >= this.#untilMs;
+  }
 
   /** Takes the lease, and keeps renewing it. Resolves once all owners know, or with false if the user may not take it. */
   async take(): Promise<boolean> {
@@ -93,6 +107,13 @@ export class LoadLease implements Disposable {
   }
 
   #send(isSuspended: boolean): Promise<Ring> {
-    return this.#requests.run(() => this.parts.client.admin.setMaxmemory({ isSuspended }));
+    const { client, clock } = this.parts;
+    return this.#requests.run(async () => {
+      const sentMs = clock.monotonicMs();
+      const ring = await client.admin.setMaxmemory({ isSuspended });
+      this.#wasRenewedLate = this.mayHaveLapsed;
+      this.#untilMs = sentMs + SUSPENSION_MS;
+      return ring;
+    });
   }
 }

@@ -46,9 +46,10 @@ function clusterWith(bytes: number) {
     isVerbose: false,
     timeoutMs: 1,
   };
+  const clock = new PeriodicClock();
   const load = (write = () => {}, more: Partial<Load> = {}) =>
-    withRoom(options, client, { isWhole: true, ...more }, () => Promise.try(write));
-  return { state, client, load };
+    withRoom(options, client, { isWhole: true, ...more }, () => Promise.try(write), clock);
+  return { state, client, clock, load };
 }
 
 Deno.test("an import raises a maxmemory that was meant for one master to the sum of all", async () => {
@@ -75,14 +76,23 @@ Deno.test("an interrupted load leaves maxmemory in place, and its repetition mak
   assertEquals([state.ring.maxmemory!.bytes, state.ring.maxmemorySuspendedAtMs], [2e6, undefined]);
 });
 
-Deno.test("a load fails if keys are evicted although it has suspended maxmemory", async () => {
+Deno.test("a load fails if keys are evicted after its lease has lapsed", async () => {
+  const { state, clock, load } = clusterWith(1e6);
+  const lapsing = async () => {
+    await clock.sleep(SUSPENSION_MS);
+    state.evictedKeys = 3;
+  };
+  await assertRejects(() => load(lapsing), KvError, "at least 3 keys were evicted");
+});
+
+Deno.test("a load succeeds beside evictions that were in flight when it took its lease", async () => {
   const { state, load } = clusterWith(1e6);
-  await assertRejects(() => load(() => state.evictedKeys = 3), KvError, "at least 3 keys were evicted");
+  await load(() => state.evictedKeys = 3);
+  assertEquals(state.ring.maxmemorySuspendedAtMs, undefined);
 });
 
 Deno.test("a load renews its lease until it ends", async () => {
-  const { state, client } = clusterWith(1e6);
-  const clock = new PeriodicClock();
+  const { state, client, clock } = clusterWith(1e6);
   const renewalsIn = async (ms: number) => {
     const before = state.changes;
     clock.advance(ms);
