@@ -11,7 +11,7 @@ import {
   type Rows,
   unlessPageMissing,
 } from "../context.ts";
-import { isLongCopy } from "../pace.ts";
+import { AT_ONCE_FUEL_MAX, isLongCopy } from "../pace.ts";
 import { dialectNamed, OWN_DIALECT } from "../json/dialect.ts";
 import { finished, isSteps, type Steps } from "../steps.ts";
 import type { Args } from "../protocol/args.ts";
@@ -23,6 +23,7 @@ import {
   type Flagged,
   hasArity,
   keyCountOf,
+  type RedisCommand,
   type Session,
   titleOf,
 } from "./command.ts";
@@ -180,12 +181,17 @@ function runCommand(session: Session, args: Args): Begun {
   if (!hasArity(command, args)) {
     return { type: "error", text: `ERR wrong number of arguments for '${command.name}' command` };
   }
-  session.spend(1 + (args.length >> 2));
+  session.spend(1 + argumentsFuel(command, args));
   session.onCall?.(session.db, args);
   if (session.isInScript) (session.trace ??= new Trace(false)).count(titleOf(command, args));
   const lookups = session.rows.lookups?.();
   if (lookups !== undefined) lookups.left = lookupsOf(command, args);
   return command.run(session, args);
+}
+
+/** The fuel for what a command does with its arguments in its first step, and does not account for itself. */
+function argumentsFuel({ pacesArguments }: RedisCommand, { length }: Args): number {
+  return pacesArguments ? Math.min(length >> 2, AT_ONCE_FUEL_MAX + (length >> 5)) : length >> 2;
 }
 
 /** How many keys the command looks up, as the hit rate counts them. */

@@ -218,9 +218,10 @@ export const SET_COMMANDS: readonly RedisCommand[] = [
     ...SET,
     flags: ["write", "denyoom", "fast"],
     keySpecs: [KeyRole.Insert],
+    pacesArguments: true,
     run: sadd,
   },
-  { name: "srem", arity: -3, ...REMOVE, keySpecs: [KeyRole.Delete], run: srem },
+  { name: "srem", arity: -3, ...REMOVE, keySpecs: [KeyRole.Delete], pacesArguments: true, run: srem },
   { name: "spop", arity: -2, ...REMOVE, keySpecs: [KeyRole.Take], run: spop },
   {
     name: "smove",

@@ -19,6 +19,7 @@ import * as pace from "../../../core/keyspace/pace.ts";
 import * as candidates from "../../../core/keyspace/redis/geo/candidates.ts";
 import * as lists from "../../../core/keyspace/redis/lists/list.ts";
 import * as rounds from "../../../core/keyspace/redis/search/rounds.ts";
+import * as longEntry from "../../../core/keyspace/redis/streams/long_entry.ts";
 import * as strings from "../../../core/keyspace/redis/strings/value.ts";
 import * as unit from "../../../core/keyspace/redis/unit.ts";
 import * as groups from "../../../core/keyspace/search/aggregate/groups.ts";
@@ -151,6 +152,7 @@ export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, n
     requestBytes: {
       SMALL_BYTES: limits.SMALL_BYTES, // It counts against the limit of all connections.
       PUSHED_STEP_BYTES: lists.PUSHED_STEP.bytes, // A push takes steps.
+      SHORT_ENTRY_BYTES_MAX: longEntry.SHORT_ENTRY_BYTES_MAX, // An entry of a stream is encoded in steps.
       DIRECT_BYTES_MAX: pendingUnit.DIRECT_BYTES_MAX, // It leaves the direct path.
       ROUTER_BATCH_BYTES: batch.BATCH_BYTES, // It fills a batch.
       IN_FLIGHT_BYTES_MAX: inFlight.IN_FLIGHT_BYTES_MAX, // A pipeline waits for its replies.

@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { REPLY_BYTES_MAX } from "../../../core/keyspace/context.ts";
+import { SHORT_ENTRY_BYTES_MAX } from "../../../core/keyspace/redis/streams/long_entry.ts";
 import { upcomingAfter } from "../../../core/keyspace/tree/upcoming.ts";
 import { MOVABLE_STEP_FUEL_MAX, RunFuel, UNIT_FUEL_MAX } from "../../../core/txn/execution/run_fuel.ts";
 import { SLICED_KEYS_MAX } from "../../../core/txn/execution/run_misses.ts";
@@ -131,6 +132,55 @@ Deno.test("going on: a BITOP of a very long string begins without a long step", 
   void w.connect().send("bitop not to from");
   await w.stage.until("it is under way", () => steps > 10 || w.counts.workers > 0);
   assertEquals(w.counts.workers, 0);
+});
+
+Deno.test("going on: very many arguments need no worker if the command takes steps for them", async () => {
+  using w = await countingWorld();
+  const send = (...call: (string | string[])[]) => w.run(w.connect().send("", { calls: [call.flat()] }));
+  // Repeated words keep the collections small.
+  const words = Array.from({ length: 4 * MOVABLE_STEP_FUEL_MAX }, (_, i) => `${i % 10}`);
+  const replies = { rpush: words.length, sadd: 10, srem: 10, hset: 5, hdel: 5, zadd: 5, zrem: 5 };
+  for (const [command, reply] of Object.entries(replies)) {
+    const key = command === "rpush" ? "list" : command[0]!;
+    assertEquals([await send(command, key, words), w.counts.workers], [`${reply}`, 0], command);
+  }
+});
+
+Deno.test("going on: a ZADD of very many members needs no worker", async () => {
+  using w = await countingWorld();
+  const count = 4 * MOVABLE_STEP_FUEL_MAX;
+  const words = Array.from({ length: 2 * count }, (_, i) => `${i}`);
+  const reply = await w.run(w.connect().send("", { calls: [["zadd", "set"].concat(words)] }));
+  assertEquals([reply, w.counts.workers], [`${count}`, 0]);
+});
+
+Deno.test("going on: a long entry of a stream needs no worker", async () => {
+  using w = await countingWorld();
+  const send = (...call: (string | string[])[]) => w.run(w.connect().send("", { calls: [call.flat()] }));
+  const many = Array.from({ length: 4 * MOVABLE_STEP_FUEL_MAX }, (_, i) => `${i}`.padEnd(i % 40, "."));
+  assertEquals(await send("xadd", "stream", "1-0", many), "1-0");
+  assertEquals(await send("xadd", "other", "1-0", "field", "x".repeat(256 * MOVABLE_STEP_FUEL_MAX)), "1-0");
+  assertEquals(w.counts.workers, 0);
+  assert((await w.call("xrange stream - +")) === `1-0 ${many.join(" ")}`);
+});
+
+Deno.test("going on: long and short entries of a stream follow each other in any order", async () => {
+  using w = await countingWorld();
+  const long = ["", "a".repeat(200), "b", `${"c".repeat(SHORT_ENTRY_BYTES_MAX)}d`];
+  for (const [key, shortOnes] of [["empty", 0], ["small", 2], ["paged", 200]] as const) {
+    const short = ["field", "value"];
+    const entries: string[][] = [...Array(shortOnes).fill(short), long, long, short, long];
+    const calls = entries.map((fields, i) => ["xadd", key, `${i + 1}-0`, ...fields]);
+    for (const call of calls) await w.run(w.connect().send("", { calls: [call] }));
+    const shown = entries.map((fields, i) => `${i + 1}-0 ${fields.join(" ")}`);
+    assert(await w.call(`xrange ${key} - +`) === shown.join(" "), key);
+    const last = shown.length;
+    assert(await w.call(`xrange ${key} ${last - 3} ${last - 3}`) === shown.at(-4), key);
+    assertEquals(
+      await w.call(`xadd ${key} maxlen ~ 2 ${last + 1}-0 f ${long[3]}; xlen ${key}`),
+      `${last + 1}-0; 2`,
+    );
+  }
 });
 
 Deno.test("going on: a reply that is too long for a batch needs no worker", async (test) => {

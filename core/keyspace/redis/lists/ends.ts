@@ -131,6 +131,7 @@ function commandsOf(end: End): RedisCommand[] {
     ...ONE_LIST,
     ...ADDS,
     keySpecs: [KeyRole.Insert],
+    pacesArguments: true,
   } as const;
   return [
     { name: `${end}push`, ...pushing, run: (session, args) => pushTo(session, args, end, true) },

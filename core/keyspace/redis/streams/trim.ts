@@ -61,8 +61,12 @@ export class Trim {
     }
   }
 
-  /** Trims the stream, and returns the number of entries deleted. */
-  apply(stream: Stream): number | Steps<number> {
+  /**
+   * Trims the stream, and returns the number of entries deleted.
+   *
+   * @param endsLong true if the newest entry is known to fill a block alone, so that it need not be read
+   */
+  apply(stream: Stream, endsLong = false): number | Steps<number> {
     const { entries } = stream;
     const keep = this.#keep;
     if (keep === undefined) return 0;
@@ -72,7 +76,7 @@ export class Trim {
     if (count > 0 && this.#policy === "acked") {
       return trimAcknowledged(stream, count, "fromId" in keep ? keep.fromId : undefined, this.#isApproximate);
     }
-    if (this.#isApproximate && count > 0 && count < entries.count) {
+    if (this.#isApproximate && count > 0 && count < entries.count && !endsLong) {
       // The newest entry stands for all: its page is at hand, so most calls read nothing at the old end.
       const fitting = Math.floor(STEP_BYTES_MAX / entries.at(entries.count - 1)!.value.length);
       count -= count % Math.max(1, Math.min(fitting, STEP_ENTRIES_MAX));
