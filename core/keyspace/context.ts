@@ -48,6 +48,11 @@ export interface Rows {
   readDraft(space: number, key: string): Row<Value> | undefined;
   /** Reads only a row's type and expiry time, so that the value of a string may stay on the disk. */
   head(space: number, key: string): RowHead | undefined;
+  /**
+   * Returns the length of the string at a key without reading its bytes, or 0 if there is none or it is not known. It
+   * counts as no lookup, and is absent where it would cost as much as reading the bytes.
+   */
+  stringBytes?(space: number, key: string): number;
   /** Replaces or deletes the row, and nothing else. The caller must deal with the pages of a collection. */
   write(space: number, key: string, row: Row<Value> | undefined): void;
   /**

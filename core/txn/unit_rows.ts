@@ -29,6 +29,8 @@ export interface FoundRow {
   readonly row: Row<Value> | undefined;
   /** The LSN of the key's last change, or Infinity if this run has written the key. */
   readonly changedLsn: number;
+  /** The size of the value, if the row has come without it. */
+  readonly unreadBytes?: number;
 }
 
 /** How much of a row the caller needs: only its metadata, such as type and expiry time (`head`), or its `value` too. */

@@ -36,6 +36,8 @@ export function asReplica(context: Context, { source, isPartial }: Following): C
       read: (space, key) => live(space, key, rows.read(space, key)),
       readDraft: (space, key) => live(space, key, rows.readDraft(space, key)),
       head: (space, key) => live(space, key, rows.head(space, key)),
+      // An expired string must not count, and a length tells nothing of that.
+      stringBytes: () => 0,
     }),
     onCall: (db, args) => {
       const command = commandNamed(args[0]);

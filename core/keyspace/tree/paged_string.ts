@@ -1,7 +1,8 @@
 /** A string in chunks, so that reading or writing a range costs only what it touches. */
 
 import { readBinary } from "../../platform/bytes.ts";
-import { Collection } from "./collection.ts";
+import type { Value } from "../drafts.ts";
+import { Collection, decodeHead } from "./collection.ts";
 import { DamagedCollection, decodeUint, encodeUint, type Entry } from "./page.ts";
 import type { PageReader } from "./stub.ts";
 
@@ -39,6 +40,11 @@ export class PagedString {
     return new PagedString(
       new Collection({ read, spend: () => {}, random: () => 0, pieceBytes: Infinity }, root),
     );
+  }
+
+  /** Returns the length of the string whose key's row has this value. */
+  static lengthIn(root: Value): number {
+    return decodeUint(decodeHead(root).header, 0, 4);
   }
 
   get length(): number {

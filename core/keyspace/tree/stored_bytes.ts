@@ -5,6 +5,7 @@ import { pageName } from "./names.ts";
 import type { Child } from "./page.ts";
 import type { AnyPage } from "./page_draft.ts";
 import type { Pages } from "./pages.ts";
+import { STUB_BYTES, stubIn } from "./stub.ts";
 
 /** Returns the size of the row of the page with this name, or 0 if it has none. */
 export type PageSizes = (name: string) => number;
@@ -28,7 +29,7 @@ export class StoredBytes {
 
   /**
    * Returns a lower bound on the bytes of a range: those of the leaves that lie wholly in it. It stops once it has
-   * found more than `enoughBytes`. A page in pieces counts only with its stub.
+   * found more than `enoughBytes`.
    */
   *least(page: AnyPage, from: number, to: number, enoughBytes: number): Steps<number> {
     let bytes = 0;
@@ -45,7 +46,11 @@ export class StoredBytes {
   }
 
   #bytesOf({ number }: Child): number {
-    this.pages.source.spend(1);
-    return this.sizes(pageName(this.pages.id, number));
+    const { source, id } = this.pages;
+    source.spend(1);
+    const name = pageName(id, number);
+    const bytes = this.sizes(name);
+    const row = bytes === STUB_BYTES ? source.read(name, undefined, true) : undefined;
+    return (row && stubIn(row))?.size ?? bytes;
   }
 }

@@ -14,14 +14,14 @@ const ELEMENT_BYTES = 10_000;
 const COUNT = Math.ceil(1.2 * BYTES_MAX / ELEMENT_BYTES);
 const ELEMENTS = Array.from({ length: COUNT }, (_, i) => `${i}:`.padEnd(ELEMENT_BYTES, "x"));
 
-async function limitedWorld(msn: number) {
-  const base = await world({ msn });
+async function limitedWorld(msn: number, bytesMax = BYTES_MAX, config: Parameters<typeof world>[0] = {}) {
+  const base = await world({ msn, ...config });
   const send = (...words: string[]) => base.run(base.connect().send("", { calls: [words] }));
   const counts = { pages: 0, workers: 0 };
   const spies = new DisposableStack();
   spies.use(observe(Run.prototype, "spend", ({ limits }) => {
     if (limits.commandBytesMax === commandBytesMax(undefined)) {
-      Object.assign(limits, { commandBytesMax: BYTES_MAX, replyBytesMax: BYTES_MAX });
+      Object.assign(limits, { commandBytesMax: bytesMax, replyBytesMax: bytesMax });
     }
   }));
   spies.use(observe(RunRows.prototype, "readPage", () => counts.pages++));
@@ -62,6 +62,30 @@ for (const msn of [1, 13]) {
     assertEquals(await w.call("exists new; llen list"), `0; ${COUNT}`);
   });
 }
+
+for (const msn of [1, 13]) {
+  Deno.test(`refused at once: an MGET whose values add up to too much, with an MSN of ${msn}`, async () => {
+    using w = await limitedWorld(msn, 8 * BYTES_MAX);
+    const value = "x".repeat(BYTES_MAX / 8);
+    const keys = Array.from({ length: 128 }, (_, i) => `k${i}`);
+    // `APPEND` makes a paged string.
+    for (const [i, key] of keys.entries()) await w.send(i % 2 === 0 ? "set" : "append", key, value);
+    let reads = 0;
+    using _ = observe(RunRows.prototype, "read", () => reads++);
+    assertMatch(await w.send("mget", ...keys), /^OOM .* more than the 16 MiB that one may take/);
+    assert(reads < keys.length / 2 && w.counts.workers === 0, `${reads} reads, ${JSON.stringify(w.counts)}`);
+    assertEquals((await w.send("mget", ...keys.slice(0, 63), "absent")).split(value).length, 64);
+  });
+}
+
+Deno.test("refused at once: a range of elements that are stored in pieces", async () => {
+  using w = await limitedWorld(1, BYTES_MAX, { pieceBytes: 1024 });
+  const count = 600;
+  for (let i = 0; i < count; i += 50) await w.send("rpush", "list", ...ELEMENTS.slice(0, 50));
+  w.counts.pages = 0;
+  assertMatch(await w.call("lrange list 0 -1"), /^OOM .* more than the 2 MiB that one may take/);
+  assert(w.counts.pages < count && w.counts.workers === 0, JSON.stringify(w.counts));
+});
 
 Deno.test("refused at once: no command whose input fits, although a guess says otherwise", async () => {
   using w = await limitedWorld(1);

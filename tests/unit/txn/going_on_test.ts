@@ -183,6 +183,14 @@ Deno.test("going on: long and short entries of a stream follow each other in any
   }
 });
 
+Deno.test("going on: an MGET of long strings needs no worker", async () => {
+  using w = await countingWorld();
+  const length = 130 * MOVABLE_STEP_FUEL_MAX;
+  await w.call(`setrange long ${length - 1} x; set short y`);
+  assertEquals((await w.call("mget long short")).length, length + " y".length);
+  assertEquals(w.counts.workers, 0);
+});
+
 Deno.test("going on: a reply that is too long for a batch needs no worker", async (test) => {
   using w = await countingWorld();
   const count = Math.ceil(1.05 * REPLY_BYTES_MAX / 500_000);

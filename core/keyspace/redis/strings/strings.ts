@@ -1,11 +1,12 @@
 /** Commands that get and set strings, whole or in ranges. */
 
-import { checkReplyBytes } from "../../context.ts";
-import { mapPaced } from "../../pace.ts";
-import { isString, type RowHead } from "../../rows.ts";
-import { andThen, finished, type Steps } from "../../steps.ts";
+import { checkHeldBytes, checkReplyBytes } from "../../context.ts";
+import { AT_ONCE_FUEL_MAX, mapPaced } from "../../pace.ts";
+import { type RowHead, RowType } from "../../rows.ts";
+import { andThen, finished, isSteps, type Steps } from "../../steps.ts";
 import { deleteKey, KEY_FUEL } from "../access.ts";
 import type { Args } from "../../protocol/args.ts";
+import { MEASURED_SHARE } from "../collection.ts";
 import type { RedisCommand, Session } from "../command.ts";
 import { KeyRole, keysAt, type KeySpec, varying } from "../key_specs.ts";
 import { syntaxError, wrongArity } from "../../protocol/errors.ts";
@@ -13,13 +14,13 @@ import { parseExpiry, persist, setExpiry, TIME_FORMS, TIME_OPTIONS, type TimeFor
 import { int64Of, parseInteger, parseIntegerIn } from "../../protocol/numbers.ts";
 import { CommandError, OK, type Reply } from "../../protocol/reply.ts";
 import {
+  AT_ONCE_BYTES_MAX,
   clampRange,
   EMPTY,
   openString,
   overwriteString,
   readString,
   readStringForReply,
-  stringIn,
   StringValue,
 } from "./value.ts";
 import { OptionCursor } from "../../protocol/options.ts";
@@ -122,14 +123,37 @@ function getdel(session: Session, args: Args): Reply | Steps<Reply> {
   });
 }
 
-function mget(session: Session, args: Args): Reply | Steps<Reply> {
+/** MGET. It takes a step for each key if they are many, and from its first MiB on. */
+function* mget(session: Session, args: Args): Steps<Reply> {
+  const { rows, db, limits: { commandBytesMax = Infinity } } = session;
+  const fuel = KEY_FUEL.read * args.length;
+  if (fuel > AT_ONCE_FUEL_MAX) session.expect?.(fuel);
+  const values: Reply[] = [];
   let bytes = 0;
-  return mapPaced(session, args.slice(1), KEY_FUEL.read * args.length, (key) => {
-    const row = session.rows.read(session.db, key);
-    const value = row !== undefined && isString(row.type) ? stringIn(session, key, row) : null;
-    checkReplyBytes(session, bytes += value?.length ?? 0);
-    return value;
-  });
+  let isMeasured = false;
+  for (let i = 1; i < args.length; i++) {
+    const row = rows.read(db, args[i]!);
+    const paged = row?.type === RowType.PagedString ? new StringValue(session, args[i]!, row) : undefined;
+    const flat = row?.type === RowType.String ? row.value : null;
+    bytes += (paged ?? flat)?.length ?? 0;
+    const isLong = bytes > AT_ONCE_BYTES_MAX;
+    if (isLong && !isMeasured && bytes / i * args.length > MEASURED_SHARE * commandBytesMax) {
+      isMeasured = true;
+      yield* checkRoomForStrings(session, args.slice(i + 1), bytes);
+    }
+    checkReplyBytes(session, bytes);
+    const value = paged?.readForReply() ?? flat;
+    values.push(isSteps(value) ? yield* value : value);
+    if (isLong || fuel > AT_ONCE_FUEL_MAX) yield;
+  }
+  return values;
+}
+
+/** Refuses the command at once if the strings at these keys, with `bytes` more, exceed what one command may hold. */
+function* checkRoomForStrings(session: Session, keys: Args, bytes: number): Steps<void> {
+  const { rows, db } = session;
+  if (rows.stringBytes === undefined) return;
+  for (const key of keys) yield checkHeldBytes(session, bytes += rows.stringBytes(db, key));
 }
 
 /** Returns the keys of an MSET or MSETNX. */
