@@ -277,7 +277,9 @@ Deno.test("peeks: an expired key is deleted in the log before it is seen gone", 
 });
 
 Deno.test("peeks: the pages of a large unit fail the earlier peeks of their slot", async () => {
-  const { own, far, farSlot, send, costOf } = await peekWorld({ largeRows: 8 });
+  const { own, far, farSlot, send, load, costOf } = await peekWorld({ largeRows: 8 });
+  // The pages of a new set would be stored at once, since no row leads to them.
+  await load(`SADD ${keyIn(farSlot, "set")} ${named("n".repeat(300), 20).join(" ")}`);
   using _ = beforeValidations(1, async () => {
     await send(`SADD ${keyIn(farSlot, "set")} ${named("m".repeat(300), 200).join(" ")}`);
     await send(`SCARD ${keyIn(farSlot, "set")}`);
