@@ -102,6 +102,7 @@ export class Node {
     await this.commit();
     this.txn = new SlotTransactions(
       {
+        sparedGarbage: new Set(),
         engine,
         clock,
         turns: new Turns(clock),
