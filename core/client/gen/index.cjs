@@ -19078,6 +19078,10 @@ var DURATION_UNITS = [
   ]
 ];
 
+// core/ring/maxmemory.ts
+var SUSPENSION_MS = 2e4;
+var SUSPENSION_RENEWAL_MS = SUSPENSION_MS / 5;
+
 // core/ring/following.ts
 function partialCopyFault(ring) {
   if (!ring?.following?.isPartial) return void 0;
