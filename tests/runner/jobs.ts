@@ -55,7 +55,7 @@ export function buildJob(binary: Binary): Job {
 }
 
 /** The unit files that have taken this long are left to the full tier. */
-export const SLOW_UNIT_SECONDS = 4;
+export const SLOW_UNIT_SECONDS = 2.5;
 /** The checks of the house rules stay in the quick tier, since any change can break them. */
 const TIDY_TESTS = "tests/unit/tidy/";
 /** The end-to-end files of the quick tier. */
