@@ -10,9 +10,9 @@ import { FILLING, LoadProgram, resultOf, type Shape } from "./reads/load.ts";
 import { hardware, markdownTable, rounded } from "./report.ts";
 
 const args = setUp({
-  pairs: integer("how often each figure is measured in both clusters", 9),
+  pairs: integer("how often each figure is measured in both clusters", 15),
   seconds: positive("the length of each measurement", 1),
-  warm: positive("the length of the warm-up of each figure in each cluster, in seconds", 4),
+  warm: positive("the length of the warm-up of each figure in each cluster, in seconds", 15),
 }, "It needs a C compiler.");
 
 const SHAPES: Readonly<Record<string, Shape>> = {

@@ -42,7 +42,7 @@ const flags = readFlags({
   steps: toggle("step every instruction; this checks the meter, since the count must be the same"),
   time: toggle("measure CPU time instead of counting"),
   seconds: positive("with --time: CPU seconds for each load and subject", 2),
-  warm: positive("with --time: CPU seconds of warm-up; V8 optimizes late", 15),
+  warm: positive("with --time: CPU seconds of warm-up; V8 optimizes late", 30),
   "as-counted": toggle("with --time: use the clock and V8's flags of a count, as a busy machine needs"),
 }, NOTES);
 const { loads, connections, layout = "standalone" } = flags;
