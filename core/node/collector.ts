@@ -10,6 +10,7 @@ import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import type { Engine } from "../storage/engine.ts";
 import { isFileFree } from "../txn/slot.ts";
+import type { SparedGarbage } from "../txn/staged/spared_garbage.ts";
 import { Trouble } from "../platform/troubles.ts";
 
 /**
@@ -52,22 +53,21 @@ export class Collector {
   #isStopped = false;
   readonly #trouble: Trouble;
 
-  /** @param isSpared whether a garbage row lists pages that a running unit may yet link to their key */
   constructor(
     private readonly engine: Engine,
     private readonly ownership: Pick<Ownership, "owners">,
     private readonly clock: Clock,
-    private readonly isSpared: (name: string) => boolean,
+    private readonly spared: SparedGarbage,
   ) {
     this.#trouble = new Trouble(engine.options, "cleanup");
   }
 
   /**
    * Schedules the deletion of the slot's pages that belong to deleted collections, if it has any. Call it whenever an
-   * owner has committed records, which it also does when it begins to serve.
+   * owner has committed records, which it also does when it begins to serve, and when rows are no longer spared.
    */
   consider(slot: number): void {
-    if (this.engine.slot(slot).rowsIn(Space.Garbage) === 0) return void this.#goals.delete(slot);
+    if (!this.spared.hasCollectable(slot)) return void this.#goals.delete(slot);
     if (this.#waiting.has(slot)) return;
     this.#due.add(slot);
     if (this.#isRunning) return;
@@ -129,7 +129,7 @@ export class Collector {
 
   /**
    * Returns the effects of one log record that deletes pages of deleted collections. Returns undefined if locked data
-   * files allow none, or if the rows that list those pages are spared, or already deleted by uncommitted records.
+   * files allow none, or if the rows that list those pages are already deleted by uncommitted records.
    */
   #effects({ slot, appender }: SlotOwner, pagesMax: number): Effect[] | undefined {
     const isFree = (name: string) => isFileFree(this.engine, name, "write");
@@ -145,8 +145,8 @@ export class Collector {
       pagesMax >> 1,
     );
     const effects: Effect[] = [];
-    for (const { key: name } of rows) {
-      if (this.isSpared(name)) continue;
+    const collectable = rows.filter(({ key }) => !this.spared.has(key));
+    for (const { key: name } of collectable) {
       if (!isFree(name)) return effects.length === 0 ? undefined : effects;
       const value = appender.row(Space.Garbage, name).row?.value;
       if (value === undefined) continue;
@@ -158,7 +158,7 @@ export class Collector {
       if (rest !== undefined) return effects;
     }
     this.#cursors[slot] = next;
-    return effects.length === 0 && rows.length > 0 ? undefined : effects;
+    return effects.length === 0 && collectable.length > 0 ? undefined : effects;
   }
 }
 

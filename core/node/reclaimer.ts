@@ -1,12 +1,12 @@
 /** Holds writes back, instead of refusing them, while data that has expired or was deleted still fills the memory. */
 
-import { Space } from "../keyspace/rows.ts";
 import { MEMORY_SHARES } from "../platform/limits.ts";
 import type { Clock } from "../platform/ports.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import type { Engine } from "../storage/engine.ts";
 import type { Ages } from "../txn/pins.ts";
+import type { SparedGarbage } from "../txn/staged/spared_garbage.ts";
 import type { Expiry } from "./expiry.ts";
 import type { Indexes } from "./search/indexes.ts";
 
@@ -22,6 +22,7 @@ interface ReclaimerParts {
   readonly ownership: Pick<Ownership, "owners">;
   readonly expiry: Pick<Expiry, "mayHaveDue" | "sweep" | "deletedMs">;
   readonly indexes: Pick<Indexes, "all">;
+  readonly sparedGarbage: SparedGarbage;
   readonly ages: Ages;
   readonly clock: Clock;
 }
@@ -85,9 +86,9 @@ export class Reclaimer {
    * not count against `maxmemory`.
    */
   get #awaitsCleanup(): boolean {
-    const { engine, ownership: { owners }, indexes } = this.parts;
+    const { engine, ownership: { owners }, indexes, sparedGarbage } = this.parts;
     if (engine.memory.share < MEMORY_SHARES.full && !this.#hasFullFollower) return false;
-    return owners.keys().some((slot) => engine.slot(slot).rowsIn(Space.Garbage) > 0) ||
+    return owners.keys().some((slot) => sparedGarbage.hasCollectable(slot)) ||
       indexes.all.some(({ slots }) => slots.some(({ unfreedKeys }) => unfreedKeys > 0));
   }
 }

@@ -34,6 +34,7 @@ import { addressOf, type NodeRef, type Ring } from "../ring/ring.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import { Engine } from "../storage/engine.ts";
 import { RecentRecords } from "../storage/log/recent.ts";
+import { SparedGarbage } from "../txn/staged/spared_garbage.ts";
 import { Transactions } from "../txn/transactions.ts";
 import { WorkerPool } from "../txn/worker/pool.ts";
 import type { CopyState } from "../../proto/gen/kv/v1/admin.ts";
@@ -105,8 +106,8 @@ export class NodeSlots {
     const owners = { ...common, maxmemoryShare, recent, uncommitted, began: onBegan, committed, confirm };
     const ownership = this.ownership = new Ownership(owners);
     engine.onDurable(() => engine.memory.observe());
-    const isSpared = (name: string) => this.transactions.sparedGarbage.has(name);
-    this.#collector = new Collector(engine, ownership, world.clock, isSpared);
+    const sparedGarbage = new SparedGarbage(engine, (slot) => this.#collector.consider(slot));
+    this.#collector = new Collector(engine, ownership, world.clock, sparedGarbage);
     this.#sweeper = new Sweeper(engine, ownership, world.clock, config);
     const grown = () => this.eviction.consider();
     const isApproximate = config.searchApproximate === "yes";
@@ -147,6 +148,7 @@ export class NodeSlots {
       ownership,
       config,
       indexes,
+      sparedGarbage,
       readLeases: replica.readLeases,
       workers: new WorkerPool({
         ...world,
@@ -160,8 +162,9 @@ export class NodeSlots {
     const { transactions, senders: { metrics } } = this;
     this.watches = new Watches(engine, ownership, transactions, world.clock, config.msn, this.settle);
     const expiry = this.expiry = new Expiry(engine, ownership, transactions, world.clock, world.isAlone);
-    this.reclaimer = new Reclaimer({ ...world, engine, ownership, expiry, indexes, ages: transactions.ages });
-    this.eviction = new Eviction({ ...world, engine, ownership, transactions, indexes, expiry });
+    const freeing = { ...world, engine, ownership, expiry, indexes, sparedGarbage };
+    this.reclaimer = new Reclaimer({ ...freeing, ages: transactions.ages });
+    this.eviction = new Eviction({ ...freeing, transactions });
     this.search = new SearchService({ ...world, engine, ownership, transactions, indexes });
     this.redis = new RedisService({ ...common, nodeId: self.id, ownership, transactions, metrics });
   }

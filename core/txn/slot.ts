@@ -26,6 +26,7 @@ import type { RowInfo } from "../storage/entries/key_index.ts";
 import { packedKey } from "../storage/packed_key.ts";
 import type { Subscribers } from "./batch.ts";
 import type { LargeQueue } from "./staged/queue.ts";
+import type { SparedGarbage } from "./staged/spared_garbage.ts";
 import type { Reruns } from "./execution/reruns.ts";
 import type { CommitLatency } from "./commit_latency.ts";
 import type { PausedRuns, Turns } from "./execution/slices.ts";
@@ -45,8 +46,7 @@ export interface NodeParts extends Pick<World, "clock" | "random" | "log" | "mem
     "msn" | "hash" | "keyBytesMax" | "valueBytesMax" | "pieceBytes" | "largeRows" | "reserveBytes"
   >;
   readonly largeQueue: LargeQueue;
-  /** The garbage rows that list the new pages of large units which may yet commit. The collector leaves them alone. */
-  readonly sparedGarbage: Set<string>;
+  readonly sparedGarbage: SparedGarbage;
   readonly ages: Ages;
   readonly microseconds: Microseconds;
   /**

@@ -56,7 +56,14 @@ const NO_SUBSCRIBERS: Subscribers = {
 interface TransactionsParts extends
   Pick<
     NodeParts,
-    "engine" | "config" | "commitThrough" | "workers" | "indexes" | "awaitsExpiry" | "awaitsRecount"
+    | "engine"
+    | "config"
+    | "commitThrough"
+    | "workers"
+    | "indexes"
+    | "awaitsExpiry"
+    | "awaitsRecount"
+    | "sparedGarbage"
   >,
   Pick<World, "clock" | "random" | "log" | "transport" | "memoryGuard"> {
   readonly self: NodeRef;
@@ -71,7 +78,6 @@ interface TransactionsParts extends
 export class Transactions {
   subscribers = NO_SUBSCRIBERS;
   readonly expired: NodeParts["expired"] = { fields: 0 };
-  readonly sparedGarbage: NodeParts["sparedGarbage"] = new Set();
   readonly #node: NodeParts;
   readonly #channel: SlotChannel;
   /**
@@ -106,7 +112,6 @@ export class Transactions {
     this.#node = {
       ...parts,
       largeQueue: new LargeQueue(),
-      sparedGarbage: this.sparedGarbage,
       ages,
       microseconds: new Microseconds(),
       expired: this.expired,

@@ -8,7 +8,7 @@ import type { EvictorParts } from "./evictor.ts";
  * The share of its own memory budget above which a node evicts, even below `maxmemory`. It is lower than the share at
  * which the status warns.
  */
-const BUDGET_SHARE = 0.88;
+export const BUDGET_SHARE = 0.88;
 /**
  * An owner whose slots have more data than those that it follows begins to evict earlier, by up to this share of its
  * budget. Its evictions free memory at all replicas, so the node that is fullest by chance would otherwise do them all.

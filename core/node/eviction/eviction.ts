@@ -16,9 +16,10 @@ import { type Sealing, sealOf } from "../../ring/seal.ts";
 import { databases } from "../../rpc/messages.ts";
 import { ROW_COST_BYTES } from "../../storage/entries/key_index.ts";
 import type { Ages } from "../../txn/pins.ts";
+import type { SparedGarbage } from "../../txn/staged/spared_garbage.ts";
 import type { Expiry } from "../expiry.ts";
 import { type BudgetParts, budgetQuotaOf } from "./budget_quota.ts";
-import { GarbageMeter } from "./garbage_meter.ts";
+import { GarbageMeter, NO_GARBAGE } from "./garbage_meter.ts";
 import { OtherOwners } from "./other_owners.ts";
 import { quotaOf } from "./quota.ts";
 import { Suspension } from "./suspension.ts";
@@ -45,6 +46,7 @@ const AT_DISK = "keys are being evicted below maxmemory, because this node's dis
 
 interface EvictionParts extends EvictorParts, BudgetParts {
   readonly expiry: Pick<Expiry, "mayHaveDue" | "sweep">;
+  readonly sparedGarbage: SparedGarbage;
   readonly transport: Transport;
   readonly log: Log;
 }
@@ -60,11 +62,8 @@ export class Eviction {
   readonly #evictor: Evictor;
   readonly #suspension: Suspension;
   #setting = NO_MAXMEMORY;
-  /**
-   * For each slot, the bytes in the pages of deleted collections that are not freed yet, as far as they have been
-   * measured.
-   */
-  #garbageBytes: ReadonlyMap<number, number> = new Map();
+  /** The pages to which no key leads, as far as they have been measured. They do not count against `maxmemory`. */
+  #garbage = NO_GARBAGE;
   /** Whether the last round of eviction took all keys that the policy allows, and still freed too little. */
   #fallsShort = false;
   /** The cached value of {@link share}, or undefined if it is outdated. */
@@ -83,7 +82,7 @@ export class Eviction {
   constructor(private readonly parts: EvictionParts) {
     this.#smallDisk = new SmallDisk(parts.engine);
     this.#others = new OtherOwners(parts, parts.ownership, () => this.#wake());
-    this.#meter = new GarbageMeter(parts.engine);
+    this.#meter = new GarbageMeter(parts.engine, parts.sparedGarbage);
     this.#evictor = new Evictor(parts, this.#meter);
     this.#suspension = new Suspension(parts.clock, () => this.adopt(parts.ownership.ring!));
   }
@@ -159,7 +158,7 @@ export class Eviction {
     if (maxmemory.bytes !== this.#setting.bytes || maxmemory.policy !== this.#setting.policy) {
       this.#setting = maxmemory;
       this.#fallsShort = false;
-      this.#garbageBytes = new Map();
+      this.#garbage = NO_GARBAGE;
       this.#others.forget();
       this.#logSetting();
       this.#smallDisk.reset();
@@ -262,10 +261,10 @@ export class Eviction {
    * false if that needs another turn.
    */
   #measureGarbage(): boolean {
-    const excess = this.#storedBytes + ROW_COST_BYTES + 1 - this.#quota;
+    const excess = this.#storedBytes + ROW_COST_BYTES + 1 - this.#quotaBeside(0);
     const garbage = this.#meter.survey(this.parts.ownership.owners.keys(), excess);
     if (garbage === undefined) return false;
-    this.#garbageBytes = garbage;
+    this.#garbage = garbage;
     return true;
   }
 
@@ -302,7 +301,13 @@ export class Eviction {
 
   /** The bytes that this node may keep in the slots that it owns. */
   get #quota(): number {
-    return Math.max(0, Math.min(this.#maxmemoryQuota, this.#budgetQuota, this.#diskQuota));
+    return this.#quotaBeside(this.#garbage.sparedBytes);
+  }
+
+  /** The new pages of running large units are no data yet, but they take memory and disk space already. */
+  #quotaBeside(sparedBytes: number): number {
+    const roomBytes = Math.min(this.#budgetQuota, this.#diskQuota) - sparedBytes;
+    return Math.max(0, Math.min(this.#maxmemoryQuota, roomBytes));
   }
 
   /** The log message that says which limit makes the node evict: its disk, its memory budget, or `maxmemory`. */
@@ -389,7 +394,7 @@ export class Eviction {
   #bytesOf(slot: number): number {
     const { usedBytes, keys, hasFloors } = this.parts.engine.slot(slot);
     if (hasFloors) return ROW_COST_BYTES * keys;
-    return Math.max(0, usedBytes - (this.#garbageBytes.get(slot) ?? 0));
+    return Math.max(0, usedBytes - (this.#garbage.bySlot.get(slot) ?? 0));
   }
 
   #unsweptBytesOf(slot: number): number {

@@ -5,6 +5,7 @@ import { type Garbage, Space } from "../../keyspace/rows.ts";
 import type { Engine } from "../../storage/engine.ts";
 import { ROW_COST_BYTES } from "../../storage/entries/key_index.ts";
 import { isFileFree } from "../../txn/slot.ts";
+import type { SparedGarbage } from "../../txn/staged/spared_garbage.ts";
 
 /**
  * The number of pages of deleted collections whose sizes are read in one turn. It is more than the background collector
@@ -21,6 +22,15 @@ export interface Measure {
   readonly rest: Uint8Array | undefined;
 }
 
+export interface Survey {
+  /** For each slot, the bytes in pages to which no key leads. */
+  readonly bySlot: ReadonlyMap<number, number>;
+  /** The part of all those bytes that will not be freed, because running large units have stored them. */
+  readonly sparedBytes: number;
+}
+
+export const NO_GARBAGE: Survey = { bySlot: new Map(), sparedBytes: 0 };
+
 /**
  * Measures the bytes in the pages of deleted collections, which will be freed without evicting anything. Each row that
  * lists such pages keeps its first measured size until it is gone, so eviction errs on the side of keeping keys.
@@ -29,15 +39,16 @@ export class GarbageMeter {
   /** The measured size of the pages that each row of `Space.Garbage` lists for deletion, by the row's slot and name. */
   #rows = new Map<string, Measure>();
 
-  constructor(private readonly engine: Engine) {}
+  constructor(private readonly engine: Engine, private readonly spared: SparedGarbage) {}
 
   /**
-   * Returns, for each slot, the bytes in the pages of deleted collections, or undefined if measuring them needs another
-   * turn. It stops counting at `enough` bytes in all. Throws KvError.
+   * Measures the pages that garbage rows list, or returns undefined if that needs another turn. It stops counting once
+   * `enough` bytes will be freed. Throws KvError.
    */
-  survey(slots: Iterable<number>, enough: number): Map<number, number> | undefined {
+  survey(slots: Iterable<number>, enough: number): Survey | undefined {
     const bySlot = new Map<number, number>();
     const seen = new Map<string, Measure>();
+    let sparedBytes = 0;
     let pagesLeft = STEP_PAGES;
     for (const slot of slots) {
       if (this.engine.slot(slot).rowsIn(Space.Garbage) === 0) continue;
@@ -54,11 +65,12 @@ export class GarbageMeter {
         }
         seen.set(id, known);
         bySlot.set(slot, (bySlot.get(slot) ?? 0) + known.bytes);
-        enough -= known.bytes;
+        if (this.spared.has(name)) sparedBytes += known.bytes;
+        else enough -= known.bytes;
       }
     }
     this.#rows = seen;
-    return bySlot;
+    return { bySlot, sparedBytes };
   }
 
   measure(slot: number, garbage: Garbage, pagesMax: number): Measure {

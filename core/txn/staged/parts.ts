@@ -98,12 +98,13 @@ export class Staged {
       return this.stage(slot, encodedPart(pages, slot), mayUseReserve);
     }
     const bytes = pages.reduce((sum, page) => sum + bytesOf(page), 0);
-    this.track(appender.appendEffects(() => [...pages, ...intents], mayUseReserve), bytes);
+    const lsn = appender.appendEffects(() => [...pages, ...intents], mayUseReserve);
+    const names = intents.map(({ key }) => key);
+    this.#intents.push(...names);
+    sparedGarbage.add(names);
+    appender.whenCommitted(lsn, { done: () => sparedGarbage.committed(slot, names), failed: () => {} });
+    this.track(lsn, bytes);
     this.storedBytes += bytes;
-    for (const { key } of intents) {
-      this.#intents.push(key);
-      sparedGarbage.add(key);
-    }
   }
 
   /** The commit row, and the deletes of the garbage rows that list the stored pages. They must share one record. */
@@ -119,7 +120,7 @@ export class Staged {
 
   /** Leaves the stored pages to the collector, unless their commit has been appended. Call it when the unit ends. */
   releasePages(): void {
-    for (const key of this.#intents.splice(0)) this.parts.sparedGarbage.delete(key);
+    this.parts.sparedGarbage.release(this.parts.owner.slot, this.#intents.splice(0));
     this.storedBytes = 0;
   }
 

@@ -30,7 +30,7 @@ const EVICTING = mutantsOf("core", {
   [
     "garbage counts against maxmemory",
     "node/eviction/eviction.ts",
-    "this.#garbageBytes = garbage;",
+    "this.#garbage = garbage;",
     "",
     "one large victim empties the cache",
   ],

@@ -44,9 +44,30 @@ export const SIZE_MUTANTS: readonly Mutant[] = [
     [
       "the collector takes the pages of a running unit",
       "node/collector.ts",
-      "if (this.isSpared(name)) continue;",
-      "",
+      "rows.filter(({ key }) => !this.spared.has(key))",
+      "rows",
       "a large copy lacks pages",
+    ],
+    [
+      "the collector pauses at the pages of a running unit",
+      "node/collector.ts",
+      "collectable.length > 0",
+      "rows.length > 0",
+      "a write gets -OOM although a delete has made room",
+    ],
+    [
+      "the pages of a running unit are expected to go",
+      "txn/staged/spared_garbage.ts",
+      "> (this.#counts[slot] ?? 0)",
+      "> 0",
+      "the collector never rests, and a refusal waits for it",
+    ],
+    [
+      "the pages of a running unit take no memory",
+      "node/eviction/eviction.ts",
+      "this.#quotaBeside(this.#garbage.sparedBytes)",
+      "this.#quotaBeside(0)",
+      "a cache evicts too late for its memory budget",
     ],
     [
       "a commit leaves its unit's pages listed as garbage",

@@ -18,6 +18,7 @@ import { bareRecord, RecordKind } from "../../../core/storage/log/record.ts";
 import type { Batch, BatchReply, RunnableUnit } from "../../../core/txn/batch.ts";
 import { CommitLatency } from "../../../core/txn/commit_latency.ts";
 import { LargeQueue } from "../../../core/txn/staged/queue.ts";
+import { SparedGarbage } from "../../../core/txn/staged/spared_garbage.ts";
 import { Turns } from "../../../core/txn/execution/slices.ts";
 import { Readers } from "../../../core/txn/peeks/readers.ts";
 import { Ages } from "../../../core/txn/pins.ts";
@@ -102,7 +103,7 @@ export class Node {
     await this.commit();
     this.txn = new SlotTransactions(
       {
-        sparedGarbage: new Set(),
+        sparedGarbage: new SparedGarbage(engine, () => {}),
         engine,
         clock,
         turns: new Turns(clock),
