@@ -46,12 +46,24 @@ export interface Recovered {
   readonly logDamaged: boolean;
 }
 
+type RecoveryOptions =
+  & Pick<EngineOptions, "disk" | "directory" | "log" | "memoryGuard">
+  & Pick<EngineLimits, "cacheBytesMax" | "segmentBytes" | "corruptRowsMax">;
+
+/** What the checkpoint and the log hold. */
+interface ReadBack extends Omit<Recovered, "writer"> {
+  /** Starts the new segment of the log. */
+  openWriter(): LogWriter;
+}
+
 /** Loads the checkpoint, replays the log after it, and starts a new segment. */
-export function* recover(
-  options: EngineOptions & Pick<EngineLimits, "cacheBytesMax" | "segmentBytes" | "corruptRowsMax">,
-  identity: Identity,
-  manifest: Manifest,
-): Steps<Recovered> {
+export function* recover(options: RecoveryOptions, identity: Identity, manifest: Manifest): Steps<Recovered> {
+  const { openWriter, ...state } = yield* readBack(options, identity, manifest);
+  return { ...state, writer: openWriter() };
+}
+
+/** Loads the checkpoint, and replays the log after it. That works on a full disk too. */
+export function* readBack(options: RecoveryOptions, identity: Identity, manifest: Manifest): Steps<ReadBack> {
   const { disk, directory, log, segmentBytes } = options;
   const { salt, settings } = identity;
   const places = new Places();
@@ -74,12 +86,11 @@ export function* recover(
   // Starting the new segment at the torn tail's position cuts that tail off: see `readLog`.
   const segment = Math.max(manifest.segment, ...listSegments(disk, logDirectory)) + 1;
   const begin = tornAt ?? read.end;
-  const writer = new LogWriter(disk, logDirectory, salt, segment, begin, read.synced, segmentBytes);
   return {
     slots,
     files,
     entries,
-    writer,
+    openWriter: () => new LogWriter(disk, logDirectory, salt, segment, begin, read.synced, segmentBytes),
     logDamaged: read.broken.some(({ position }) => position < read.synced),
   };
 }
