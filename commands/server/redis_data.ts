@@ -10,7 +10,7 @@ import {
 } from "../../core/host/server/append_log.ts";
 import { checkUnloadedFiles } from "../../core/host/server/data_files.ts";
 import { isDumpTombstone } from "../../core/host/redis/dump_tombstone.ts";
-import { bytesAt, KnownFiles, type RedisFile, singleFile } from "../../core/host/server/known_files.ts";
+import { bytesAt, type KnownFiles, type RedisFile, singleFile } from "../../core/host/server/known_files.ts";
 import { pathOf } from "../../core/host/server/plan.ts";
 import type { ServerContext } from "./context.ts";
 import { ifExists } from "../../core/host/if_exists.ts";
@@ -33,29 +33,32 @@ interface RedisData {
   readonly file: RedisFile;
 }
 
+/** What a start does with the files of Redis. */
+interface FoundFiles {
+  /** What must be loaded before any client is served. */
+  readonly data: RedisData | undefined;
+  /** The files that a first start passes over. They are older than its data, and must not stop a later start. */
+  readonly passed: readonly RedisFile[];
+}
+
 /**
- * Resolves with what must be loaded before any client is served, and checks all other data files. To be called before
- * the node starts.
+ * Checks all data files in `dir`, and writes nothing. To be called before the node starts.
  *
  * @throws KvError `refused`
  */
-export async function pendingRedisData(
+export async function findRedisFiles(
   plan: ServerContext,
+  known: KnownFiles,
   isAlone: boolean,
-): Promise<RedisData | undefined> {
+): Promise<FoundFiles> {
   const isResumed = isLoadingFile(plan);
   const hasData = existsSync(`${plan.directory}/node`) && !isResumed;
   const data = hasData ? undefined : dataToLoad(plan, isAlone, isResumed);
-  await checkUnloadedFiles(plan, { hasData, loaded: data?.file.path });
-  if (hasData) return undefined;
-  // The files that a first start passes over are older than its data, and must not stop a later one.
-  const passed = [presentDump(plan), mayUseLog(plan) && data === undefined ? presentLog(plan) : undefined];
-  for (const file of passed) {
-    if (file !== undefined && file.path !== data?.file.path) {
-      await new KnownFiles(plan.directory).beginWith(file);
-    }
-  }
-  return data;
+  await checkUnloadedFiles(plan, known, { hasData, loaded: data?.file.path });
+  if (hasData) return { data, passed: [] };
+  const present = [presentDump(plan), mayUseLog(plan) && data === undefined ? presentLog(plan) : undefined];
+  const passed = present.filter((file) => file !== undefined).filter(({ path }) => path !== data?.file.path);
+  return { data, passed };
 }
 
 function dataToLoad(plan: ServerContext, isAlone: boolean, isResumed: boolean): RedisData | undefined {
@@ -153,6 +156,7 @@ function redisData(plan: ServerContext): RedisData | undefined {
 
 export async function loadRedisData(
   plan: ServerContext,
+  known: KnownFiles,
   { path, isLog, file }: RedisData,
   parts: ServerParts,
   progress: LoadProgress,
@@ -170,7 +174,7 @@ export async function loadRedisData(
     await asLoader(parts, former, async (client, id) => {
       const loader = { client, node, id, isResumed: former !== "" };
       await loadFile(plan, loader, path, isLog, (share) => progress.share = share);
-      await new KnownFiles(directory).beginWith(file);
+      await known.beginWith(file);
     });
   } catch (cause) {
     const way =

@@ -2,7 +2,7 @@
 
 import { basename } from "node:path";
 import type { ServerContext } from "./context.ts";
-import { loadRedisData, pendingRedisData } from "./redis_data.ts";
+import { findRedisFiles, loadRedisData } from "./redis_data.ts";
 import type { Client } from "../../core/client/api.ts";
 import type { LoadProgress } from "../../core/frontend/loading/accounts.ts";
 import { DEFAULT_POINTS, SavePoints } from "../../core/frontend/saving/save_points.ts";
@@ -30,6 +30,9 @@ export class RedisFiles {
   /** A promise that rejects if the server must end, because the log cannot be moved aside when a following ends. */
   readonly failed = this.#failed.promise;
   readonly #known: KnownFiles;
+  #isTaken = false;
+  /** The files that the store must record before it has data. */
+  #passed: readonly RedisFile[] = [];
   /** Whether this start begins a store with nothing but the keys of the RDB file, if there is one. */
   #equalsDump = false;
   /** The node's changed rows when it had the data of the RDB file, if it has had them since this start. */
@@ -54,12 +57,21 @@ export class RedisFiles {
   async pendingFile(isAlone: boolean): Promise<PendingFile | undefined> {
     const { plan } = this;
     const isNew = !systemDisk.exists(`${plan.directory}/node`);
-    await this.#findEarlyOrigin();
-    const data = await pendingRedisData(plan, isAlone);
+    const { data, passed } = await findRedisFiles(plan, this.#known, isAlone);
+    this.#passed = passed;
     this.#equalsDump = data === undefined
-      ? isNew && !this.#known.hasOrigin && !("restore-from" in plan.typed)
+      ? isNew && passed.length === 0 && !this.#known.hasOrigin && !("restore-from" in plan.typed)
       : !data.isLog;
-    return data && { path: data.path, load: (parts) => loadRedisData(plan, data, parts, this.progress) };
+    return data &&
+      { path: data.path, load: (parts) => loadRedisData(plan, this.#known, data, parts, this.progress) };
+  }
+
+  /** Does the writes that {@link pendingFile} has left for a start that is not refused. */
+  async take(): Promise<void> {
+    this.#isTaken = true;
+    this.dumpFile?.removeUnfinished();
+    await this.#findEarlyOrigin();
+    for (const file of this.#passed) await this.#known.beginWith(file);
   }
 
   /** Implements `Sources.supersedeFiles`. */
@@ -68,9 +80,16 @@ export class RedisFiles {
     if (this.#equalsDump) this.#savedRows = node.changedRows;
     if (this.#known.hasOrigin) parameters.assume({ save: DEFAULT_POINTS });
     const knownStamp = await this.#stampOfKnownLog();
-    if (node.ring?.following === undefined) return await this.#retireLog(knownStamp);
-    // The log may be that of the followed Redis, which still writes it. The listener runs in the turn in which the
-    // node begins to take writes, so none comes before the move, or after a failed one.
+    if (node.ring?.following === undefined) await this.#retireLog(knownStamp);
+    else this.#retireLogAfterFollowing(node, knownStamp);
+    // This comes last, since it replaces the stamps by which the previous release knows its files.
+    await this.#known.keepRecognized();
+  }
+
+  /** The log may be that of the followed Redis, which still writes it. */
+  #retireLogAfterFollowing(node: ServerParts["node"], knownStamp: string | undefined): void {
+    // The listener runs in the turn in which the node begins to take writes, so none comes before the move, or after a
+    // failed one.
     this.#stopWaiting = node.ownership.onRing(({ following }) => {
       if (following !== undefined) return;
       this.#stopWaiting?.();
@@ -87,6 +106,11 @@ export class RedisFiles {
   stop(): void {
     this.#stopWaiting?.();
     this.savePoints?.stop();
+  }
+
+  /** Removes what an interrupted save has left, unless the start was refused. */
+  release(): void {
+    if (this.#isTaken) this.dumpFile?.removeUnfinished();
   }
 
   /** Keeps Redis from starting on the RDB file, after a stop that has left its save out. */

@@ -69,17 +69,20 @@ export async function runServer(context: Context): Promise<number> {
   const port = redisPortOf(plan, machine, users, { node, files, shutdown: shutdown.resolve });
   const monitored: Monitored[] = [];
   const monitor = monitorOf(plan, monitored, () => port.isOpen ? [node().address] : []);
-  const server = serverOf(plan, machine, users.declared, port, monitor, files);
+  const takeDirectory = async () => {
+    updateRecord();
+    grpcPorts.keepPassword();
+    tighten(plan.directory, stderrLog(plan.config.logLevel, "server"));
+    await files.take();
+  };
+  const server = serverOf(plan, machine, users.declared, { port, monitor, files, takeDirectory });
   await using cleanup = new AsyncDisposableStack();
   cleanup.defer(holdDirectory(plan));
   await port.checkAddress();
-  claimStore(plan);
+  const updateRecord = claimStore(plan);
   keepTlsStage(plan);
-  grpcPorts.keepPassword();
-  files.dumpFile?.removeUnfinished();
-  cleanup.defer(() => files.dumpFile?.removeUnfinished());
+  cleanup.defer(() => files.release());
   openLog(plan);
-  tighten(plan.directory, stderrLog(plan.config.logLevel, "server"));
   cleanup.defer(writePid(plan));
   for (const line of plan.remarks) plan.io.err(line);
   let owesSave = false;
@@ -149,13 +152,19 @@ async function stopRequestOf(plan: ServerContext, shutdown: Promise<SaveWish>): 
   return wish;
 }
 
+/** The parts of the process that the server starts or uses. */
+interface HostParts {
+  readonly port: RedisPort;
+  readonly monitor: Monitor;
+  readonly files: RedisFiles;
+  readonly takeDirectory: () => Promise<void>;
+}
+
 function serverOf(
   plan: ServerContext,
   machine: Machine,
   users: DeclaredUsers,
-  port: RedisPort,
-  monitor: Monitor,
-  files: RedisFiles,
+  { port, monitor, files, takeDirectory }: HostParts,
 ): Server<ServerWorld> {
   const { config, directory, credentials, conf, places } = plan;
   return new Server<ServerWorld>({
@@ -176,6 +185,7 @@ function serverOf(
     worldOf: (name) => realWorld(config, name, credentials, machine.isAlone),
     connect: (node, loader) => connectTo(plan, node, loader),
     tell: (line) => plan.io.err(line),
+    takeDirectory,
     port,
     monitor,
     archiverOf: (world) => archiverOf(config, world, directory),

@@ -25,7 +25,7 @@ export interface Upstream {
   endpointOf(source: string): Endpoint;
 }
 
-function hasOwnData(source: string, content: string): KvError {
+export function hasOwnData(source: string, content: string): KvError {
   return new KvError(
     "refused",
     `replicaof names ${source}, whose data would replace the ${content} that kv has. Start without that ` +

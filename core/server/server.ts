@@ -53,6 +53,8 @@ export interface ServerOptions<W extends World> {
   readonly worldOf: (name: "node" | "master") => Promise<W>;
   readonly connect: Connect;
   readonly tell: ServerParts["tell"];
+  /** Makes the first changes in the directory. It is called when the checks have passed that can refuse the start. */
+  readonly takeDirectory?: () => Promise<void>;
   readonly port: ClientPort<W>;
   readonly monitor?: Monitor;
   readonly archiverOf?: (world: W) => Promise<ArchiverFactory | undefined>;
@@ -86,7 +88,11 @@ export interface Monitor {
 
 /** Where a new cluster gets its data from. */
 export interface Sources extends Pick<FoundingOptions, "checkFounding"> {
-  /** The file of Redis that must be loaded before any client is served. @throws KvError `refused` */
+  /**
+   * The file of Redis that must be loaded before any client is served. It writes nothing.
+   *
+   * @throws KvError `refused`
+   */
   pendingFile(): Promise<PendingFile | undefined>;
   /** Is called when the cluster has its data, just before the writes of clients make the files of Redis stale. */
   supersedeFiles(parts: ServerParts): Promise<void>;
@@ -165,10 +171,14 @@ export class Server<W extends World> {
       await monitor.open();
       started.add(() => monitor.close());
     }
+    await this.#checkUpstream(world);
+    // The embedded coordinator writes to the directory. A machine's peers may still refuse it.
+    if (isAlone) await this.options.takeDirectory?.();
     const joined = await machine.coordinate(started);
     const { peer } = joined;
     const hasOutsideCoordinator = !isAlone && peer === undefined;
     await directories.join(joined.coordinator, hasOutsideCoordinator ? "wait" : "refuse");
+    if (!isAlone) await this.options.takeDirectory?.();
     const coordinator = withMigratedRing(joined.coordinator, config.root, world.log);
     const coordination = { ...joined, coordinator };
     if (directories.areNew && peer === undefined) {
@@ -208,6 +218,13 @@ export class Server<W extends World> {
     if (isAlone) started.add(() => master.stop());
     else started.add(() => master.stopArchiver());
     return { node, master };
+  }
+
+  async #checkUpstream({ clock, disk }: World): Promise<void> {
+    const { config: { root }, connect, directory, machine: { isAlone }, upstream } = this.options;
+    if (upstream?.declared === undefined) return;
+    const { refuseOwnData } = await import("./own_data.ts");
+    await refuseOwnData({ clock, disk, directory, root, isAlone, connect }, upstream.declared);
   }
 
   /**

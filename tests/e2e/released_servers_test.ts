@@ -1,10 +1,11 @@
 /** Today's `kv server` on what earlier ones have left: a standalone server's directory, a backup, an archive, and three machines. */
 
 import { assertAlmostEquals, assertEquals } from "@std/assert";
+import { readdirSync } from "node:fs";
 import { readSavedNode } from "../../core/coordination/embedded.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
 import { AUTOMATIC_LEVEL, OLDEST_LEVEL } from "../../core/ring/features.ts";
-import { bytesOf, type Fixture, loadFixture, unpack } from "../releases/fixtures.ts";
+import { bytesOf, filesIn, type Fixture, loadFixture, unpack } from "../releases/fixtures.ts";
 import {
   assertUser,
   DATABASES,
@@ -70,16 +71,65 @@ for (const name of LONE_SERVERS) {
   });
 }
 
+/** Writes a file of Redis beside the store, which the store knows as release 0.9 has recorded that. */
+function addKnownFile(directory: string, name: string): void {
+  Deno.writeTextFileSync(`${directory}/${name}`, "REDIS");
+  Deno.utimeSync(`${directory}/${name}`, 1, 1);
+  Deno.writeTextFileSync(`${directory}/kv-server/known-files`, `5@1000 "${name}"\n`, { append: true });
+}
+
+/** The modes and contents of all that is below the directory. */
+function stateOf(directory: string) {
+  const names = readdirSync(directory, { recursive: true, encoding: "utf8" });
+  const modes = Object.fromEntries(names.map((name) => [name, Deno.statSync(`${directory}/${name}`).mode]));
+  return { modes, files: filesIn(directory) };
+}
+
+/** Asserts that the server which `start` starts is refused, and leaves the directory as it is. */
+async function assertRefusal(directory: string, reason: RegExp, start: () => ServerMachine): Promise<void> {
+  const before = stateOf(directory);
+  await using refused = start();
+  await refused.process.errorLine(reason);
+  assertEquals(await refused.process.ended(), 6);
+  assertEquals(stateOf(directory), before);
+}
+
+const REPLICAOF = ["--replicaof", ownHost(2), "6379"];
+
+Deno.test("a refusal changes nothing in the directory of the previous release", async () => {
+  const fixture = loadFixture(`${RELEASES.at(-1)}-server`);
+  await using directory = await TempDirectory.make();
+  const { path } = directory;
+  const start = (...flags: string[]) => startAlone(path, ...fixture.flags, ...flags);
+  unpack(fixture, systemDisk, path);
+  Deno.chmodSync(`${path}/kv-server`, 0o755);
+  addKnownFile(path, "former.rdb");
+  await assertRefusal(path, /whose data would replace the \d+ keys/, () => start(...REPLICAOF));
+  Deno.writeTextFileSync(`${path}/dump.rdb`, "REDIS of another day");
+  await assertRefusal(path, /Redis would load/, start);
+});
+
+Deno.test("a refusal of a first start leaves no store", async () => {
+  await using directory = await TempDirectory.make();
+  const { path } = directory;
+  Deno.writeTextFileSync(`${path}/nodes.conf`, "");
+  await assertRefusal(path, /a node of a Redis Cluster/, () => startAlone(path, "--cluster-enabled", "yes"));
+});
+
 Deno.test("a start that is refused leaves the ring at the level of the previous release", async () => {
   const fixture = loadFixture(`${RELEASES.at(-1)}-server`);
   await using directory = await TempDirectory.make();
   unpack(fixture, systemDisk, directory.path);
+  // This log cannot be moved aside, since there is no place for its tombstone.
+  addKnownFile(directory.path, "appendonly.aof");
+  Deno.symlinkSync("missing", `${directory.path}/appendonlydir`);
   const storedLevel = () =>
     JSON.parse(readSavedNode(systemDisk, `${directory.path}/kv-server/coordinator`, "/kv/ring")!.data).level;
-  await using refused = startAlone(directory.path, ...fixture.flags, "--replicaof", ownHost(2), "6379");
-  await refused.process.errorLine(/whose data would replace/);
+  await using refused = startAlone(directory.path, ...fixture.flags);
+  await refused.process.errorLine(/cannot move Redis' append-only log/);
   await refused.process.ended();
   assertEquals(storedLevel(), OLDEST_LEVEL);
+  Deno.removeSync(`${directory.path}/appendonlydir`);
   await using server = startAlone(directory.path, ...fixture.flags);
   await assertWhole(server, fixture);
   await eventually("the level is raised", () => storedLevel() === AUTOMATIC_LEVEL);
@@ -157,6 +207,12 @@ for (const release of RELEASES) {
         using redis = await logIn(await survivor.process.ready("redis"));
         return await redis.send("SET", "later", "1");
       });
+      if (release !== RELEASES.at(-1)) return;
+
+      // A machine that has joined counts as upgraded, so it must ask its peers before that.
+      const host = PEER_HOSTS[machines.indexOf(owner)]!;
+      const start = () => new ServerMachine([...peerFlags(path, host), ...REPLICAOF]);
+      await assertRefusal(`${path}/${host}`, /whose data would replace/, start);
     },
   );
 }

@@ -3,7 +3,7 @@
 import { resolve } from "node:path";
 import { filesInLogDirectory, isTombstone, presentLog } from "./append_log.ts";
 import { isDumpTombstone } from "../redis/dump_tombstone.ts";
-import { bytesAt, filesOf, KnownFiles, type RedisFile, singleFile, statsOf } from "./known_files.ts";
+import { bytesAt, filesOf, type KnownFiles, type RedisFile, singleFile, statsOf } from "./known_files.ts";
 import { pathOf, type Plan } from "./plan.ts";
 import { KvError } from "../../platform/errors.ts";
 
@@ -22,9 +22,12 @@ export interface Start {
  *
  * @throws KvError `refused` if Redis would load a file that the store does not know, and so serve other data
  */
-export async function checkUnloadedFiles(plan: Plan, { hasData, loaded }: Start): Promise<void> {
+export async function checkUnloadedFiles(
+  plan: Plan,
+  known: KnownFiles,
+  { hasData, loaded }: Start,
+): Promise<void> {
   const { io, directory, conf } = plan;
-  const known = new KnownFiles(directory);
   const ofRedis = conf.appendonly === "yes" ? presentLog(plan)?.path : pathOf(plan, "dbfilename");
   for (const file of dataFiles(plan)) {
     const { path } = file;

@@ -36,6 +36,8 @@ export function singleFile(path: string): RedisFile {
 /** The record in the store `directory`. Its changes take turns. */
 export class KnownFiles {
   readonly #changes = new Serial();
+  /** The digests of the recognized files for which the record has other stamps too, by path. */
+  readonly #recognized = new Map<string, string>();
 
   constructor(private readonly directory: string) {}
 
@@ -54,7 +56,7 @@ export class KnownFiles {
     return this.#read().some(({ stamp }) => stamp === ORIGIN);
   }
 
-  /** Whether the file has a content that the store has loaded or written. If so, it forgets the file's other contents. */
+  /** Whether the file has a content that the store has loaded or written. It changes nothing on the disk. */
   async recognizes({ path, parts }: RedisFile): Promise<boolean> {
     const stamps = this.#read().filter(isContentOf(path)).flatMap(({ stamp }) => stamp.split(","));
     if (stamps.length === 0) return false;
@@ -64,9 +66,14 @@ export class KnownFiles {
     );
     if (digest === undefined) return hasEarlyStamps;
     if (!hasEarlyStamps && !stamps.includes(digest)) return false;
-    // A server must start with a full disk too.
-    if (stamps.some((stamp) => stamp !== digest)) await this.keepOnly(path, digest).catch(() => {});
+    if (stamps.some((stamp) => stamp !== digest)) this.#recognized.set(path, digest);
     return true;
+  }
+
+  /** Forgets the other contents of the files that {@link recognizes} has found. */
+  async keepRecognized(): Promise<void> {
+    // A server must start with a full disk too.
+    for (const [path, digest] of this.#recognized) await this.keepOnly(path, digest).catch(() => {});
   }
 
   /** Records the present content of a file with which the store begins. */
@@ -86,11 +93,13 @@ export class KnownFiles {
 
   /** Records the only content of the file. */
   keepOnly(path: string, digest: string): Promise<void> {
+    this.#recognized.delete(path);
     return this.#change((entries) => [...without(entries, path), { stamp: digest, name: basename(path) }]);
   }
 
   /** Forgets a file that is gone, so that a copy of it counts as a restore. */
   forget(path: string): Promise<void> {
+    this.#recognized.delete(path);
     return this.#change((entries) => without(entries, path));
   }
 

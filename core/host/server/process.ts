@@ -4,6 +4,7 @@ import { existsSync } from "@std/fs";
 import { resolve } from "node:path";
 import { COMMAND_LINE } from "../conf/syntax.ts";
 import { pathOf, type Plan, wrongDirective } from "./plan.ts";
+import { RECORD } from "./store.ts";
 import { systemDisk } from "../../platform/disk.ts";
 import { KvError, messageOf, quietly } from "../../platform/errors.ts";
 import { type Cancel, DiskError } from "../../platform/ports.ts";
@@ -15,7 +16,8 @@ const LOG_MODE = 0o640;
 
 /**
  * Creates and locks kv's data directory within `dir`, and returns the function that unlocks it. A missing `dir` is
- * created only if the command line names it, since one that redis.conf names may be a disk that is not mounted.
+ * created only if the command line names it, since one that redis.conf names may be a disk that is not mounted. That
+ * function also removes a new data directory that has got nothing but its record, as after a refused start.
  */
 export function holdDirectory(plan: Plan): Cancel {
   const { conf: { dir }, instance, places, directory } = plan;
@@ -23,10 +25,15 @@ export function holdDirectory(plan: Plan): Cancel {
     throw wrongDirective(plan, "dir", `there is no directory ${dir}. Create it, or name another with --dir`);
   }
   try {
+    const isNew = !existsSync(directory);
     systemDisk.makeDirectory(dir);
     systemDisk.makeDirectory(directory);
     systemDisk.syncDirectoryNow(dir);
-    return systemDisk.lock(directory, () => {});
+    const unlock = systemDisk.lock(directory, () => {});
+    return () => {
+      if (isNew) quietly(() => removeIfUnused(directory));
+      unlock();
+    };
   } catch (error) {
     if (!(error instanceof DiskError && error.fault === "locked")) {
       throw wrongDirective(plan, "dir", messageOf(error));
@@ -37,6 +44,12 @@ export function holdDirectory(plan: Plan): Cancel {
         instance.usesLog ? "appendfilename" : "dbfilename"
       }`,
     );
+  }
+}
+
+function removeIfUnused(directory: string): void {
+  if (systemDisk.list(directory).every((name) => name === RECORD)) {
+    Deno.removeSync(directory, { recursive: true });
   }
 }
 

@@ -41,11 +41,12 @@ export function checkSafeguards(plan: Plan): void {
 
 /**
  * Records in the data directory which server it belongs to, and which security directives kv cannot obey. The caller
- * holds the directory's lock.
+ * holds the directory's lock. A first record is written at once, since other servers in `dir` go by it. Returns the
+ * function that updates an existing one.
  *
  * @throws KvError `refused` if another server in the same `dir` has just taken the directory
  */
-export function claimStore(plan: Plan): void {
+export function claimStore(plan: Plan): () => void {
   const { directory, instance, conf, io } = plan;
   if (storeOf(conf.dir, instance) !== directory) {
     throw new KvError("refused", `another instance has just taken ${directory}. Start this one again`);
@@ -56,6 +57,11 @@ export function claimStore(plan: Plan): void {
     io.err(`warning: kv cannot honour ${name}, and a new server would not start: ${why}`);
   }
   const record: StoreRecord = { ...instance, excused: unmet.map(({ name }) => name) };
+  if (recordIn(directory) === undefined) writeRecord(directory, record);
+  return () => writeRecord(directory, record);
+}
+
+function writeRecord(directory: string, record: StoreRecord): void {
   if (JSON.stringify(record) === JSON.stringify(recordIn(directory))) return;
   try {
     replaceFileNow(systemDisk, directory, RECORD, bytesFromText(`${JSON.stringify(record)}\n`));

@@ -26,6 +26,13 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     "",
     "after a refused start, neither release runs with the same configuration",
   ]]),
+  ...mutantsOf("core", { test: "tests/e2e/released_servers_test.ts", filter: "a refusal changes nothing" }, [[
+    "levels: a server refuses replicaof only after its node has started",
+    "server/server.ts",
+    "await this.#checkUpstream(world);",
+    "",
+    "the last machine's refused start raises the level, and locks the previous release out",
+  ]]),
   ...mutantsOf("core", { test: "tests/unit/acl/passwords_test.ts", filter: "lacks the machines" }, [[
     "levels: a server without a ring gives keys to a caller without the secret",
     "cluster/credentials.ts",

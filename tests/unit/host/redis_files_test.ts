@@ -12,6 +12,13 @@ const namesIn = (path: string) => [...Deno.readDirSync(path)].map(({ name }) => 
 
 const saveOf = (file: OwnDumpFile) => file.save(new AbortController().signal);
 
+/** Does what a start does that is not refused, and says whether it knows the file. */
+async function isKnownAtStart(known: KnownFiles, path: string): Promise<boolean> {
+  const isKnown = await known.recognizes(singleFile(path));
+  await known.keepRecognized();
+  return isKnown;
+}
+
 /** A dump of Redis that a store has loaded, and the means to save over it. */
 async function loadedDump(dir: string) {
   const path = `${dir}/dump.rdb`;
@@ -27,7 +34,7 @@ async function loadedDump(dir: string) {
       ...parts,
     });
   const save = (parts: Partial<DumpFileParts>) => saveOf(open(parts));
-  return { path, open, save, isKnown: () => known.recognizes(singleFile(path)) };
+  return { path, open, save, isKnown: () => isKnownAtStart(known, path) };
 }
 
 Deno.test("dump: a save that cannot keep the reserve, or cannot be recorded, leaves the former file", async () => {
@@ -86,7 +93,7 @@ Deno.test("dump: it is known by its content, also after release 0.9 has known it
   const isKnown = (content: string, seconds: number) => {
     Deno.writeTextFileSync(path, content);
     Deno.utimeSync(path, seconds, seconds);
-    return new KnownFiles(dir.path).recognizes(singleFile(path));
+    return isKnownAtStart(new KnownFiles(dir.path), path);
   };
   assert(!await isKnown("REDIS1", 2));
   assert(await isKnown("REDIS1", 1));

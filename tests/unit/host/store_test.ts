@@ -23,7 +23,8 @@ async function start(dir: string, line = "", typed = {}): Promise<{ store: strin
   const plan = { ...read, instance, directory, typed, io, config: defaultConfig() } as Plan;
   checkSafeguards(plan);
   Deno.mkdirSync(directory, { recursive: true });
-  claimStore(plan);
+  const updateRecord = claimStore(plan);
+  updateRecord();
   Deno.mkdirSync(`${directory}/node`, { recursive: true });
   return { store: basename(directory), said: said.join("\n") };
 }
