@@ -20,6 +20,11 @@ export function finished<T>(result: T | Steps<T>): T {
   }
 }
 
+/** Lets a generator wait for a result that may take steps, with `yield*`. */
+export function* asSteps<T>(result: T | Steps<T>): Steps<T> {
+  return isSteps(result) ? yield* result : result;
+}
+
 /** Applies `next` to a result. Both may take steps. It makes a generator only if `result` is one. */
 export function andThen<T, R>(result: T | Steps<T>, next: (value: T) => R | Steps<R>): R | Steps<R> {
   return isSteps(result) ? stepsThen(result, next) : next(result);

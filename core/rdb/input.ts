@@ -33,7 +33,12 @@ export class Input {
   #window = NO_BYTES;
   #windowAt = 0;
 
-  constructor(private readonly readAt: ReadAt, readonly size: number) {}
+  /** @param onExpand a callback that is told the length of a compressed string before that is read whole */
+  constructor(
+    private readonly readAt: ReadAt,
+    readonly size: number,
+    private readonly onExpand?: (bytes: number) => void,
+  ) {}
 
   static of(bytes: Uint8Array): Input {
     const input = new Input((position, length) => bytes.subarray(position, position + length), bytes.length);
@@ -123,6 +128,7 @@ export class Input {
     const stored = this.length();
     const plain = within(this.length(), bytesMax);
     this.#require(within(stored, STRING_BYTES_MAX));
+    this.onExpand?.(plain);
     return new LzfReader((count) => this.bytes(count), stored, plain).read(0, plain);
   }
 

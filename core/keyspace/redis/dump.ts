@@ -10,7 +10,7 @@ import { windowItems } from "../serial/window.ts";
 import type { Encoder } from "../transit/encoder.ts";
 import { needsExtendedEncoding, StreamEncoder } from "../serial/write_stream.ts";
 import { encoderFor } from "../serial/write_values.ts";
-import { collected, type Steps } from "../steps.ts";
+import { asSteps, collected, type Steps } from "../steps.ts";
 import { openCollection, StoredCollection } from "./collection.ts";
 import type { Args } from "../protocol/args.ts";
 import type { RedisCommand, Session } from "./command.ts";
@@ -97,9 +97,12 @@ export const ITEMS: Readonly<Record<CoreType, (session: Session, key: string) =>
   stream: streamItems,
 };
 
-function sealed(session: Session, content: readonly (string | Uint8Array)[], version: number): Reply {
-  for (const { length } of content) session.spend(length >> 6);
-  return sealPayload(content, version);
+/** The bytes of a payload that are copied, and added to its checksum, for 1 of fuel. */
+export const PAYLOAD_BYTES_PER_FUEL = 128;
+
+function sealed(session: Session, content: readonly (string | Uint8Array)[], version: number): Steps<Reply> {
+  session.spend(0, content.reduce((sum, { length }) => sum + length, 0));
+  return sealPayload(content, version, (bytes) => session.spend(bytes / PAYLOAD_BYTES_PER_FUEL));
 }
 
 function* dump(session: Session, [, key = ""]: Args): Steps<Reply> {
@@ -108,8 +111,12 @@ function* dump(session: Session, [, key = ""]: Args): Steps<Reply> {
   if (row.type === RowType.String || row.type === RowType.PagedString) {
     const string = new StringValue(session, key, row);
     checkHeldBytes(session, string.length);
-    const value = string.read();
-    return sealed(session, [encodeByte(ValueType.String), encodeLength(value.length), value], RDB_VERSION);
+    const value = yield* asSteps(string.readForReply());
+    return yield* sealed(
+      session,
+      [encodeByte(ValueType.String), encodeLength(value.length), value],
+      RDB_VERSION,
+    );
   }
   const type = TYPE_NAMES[row.type] as CollectionType;
   yield* new StoredCollection(session, key, row.type, row).checkRoomFor() ?? [];
@@ -127,7 +134,7 @@ function* dump(session: Session, [, key = ""]: Args): Steps<Reply> {
       return encoder.encode(run);
     }),
   );
-  return sealed(
+  return yield* sealed(
     session,
     [encodeByte(encoder.code), encoder.head, ...texts, ...encoder.tail?.() ?? []],
     isExtended ? RELEASES_VERSION : firstMs < Infinity ? FIELD_TTLS_VERSION : RDB_VERSION,

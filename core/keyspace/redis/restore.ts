@@ -10,7 +10,7 @@ import {
   RdbError,
   ValueType,
 } from "../../rdb/format.ts";
-import type { Input } from "../../rdb/input.ts";
+import { Input, WINDOW_BYTES } from "../../rdb/input.ts";
 import { ModuleFields, readModuleId } from "../../rdb/module.ts";
 import { BAD_PAYLOAD, openPayload } from "../../rdb/payload.ts";
 import { Refusal } from "../context.ts";
@@ -21,6 +21,7 @@ import { isSteps, type Steps } from "../steps.ts";
 import { deleteKey, notifyOverwrite } from "./access.ts";
 import type { Args } from "../protocol/args.ts";
 import type { RedisCommand, Session } from "./command.ts";
+import { PAYLOAD_BYTES_PER_FUEL } from "./dump.ts";
 import { KeyRole } from "./key_specs.ts";
 import { syntaxError } from "../protocol/errors.ts";
 import { parseExpiry, TIME_FORMS } from "./expiry.ts";
@@ -32,6 +33,9 @@ import type { ConsumerTimes } from "../serial/read_stream.ts";
 import { requireGroup } from "./streams/group.ts";
 import { Stream } from "./streams/stream.ts";
 import type { ModuleRecord } from "../modules/module_type.ts";
+
+/** The bytes that are read for 1 of fuel: of a long or compressed string, and of anything else. */
+const BYTES_PER_FUEL = { string: 256, decoded: 32 };
 
 function parseOptions(
   args: Args,
@@ -73,6 +77,20 @@ function* moduleCalls(session: Session, key: string, input: Input): Steps<Args[]
   return (type.joined?.(records) ?? records).flatMap((record) => type.writeCalls(key, record));
 }
 
+/**
+ * Returns an input that spends fuel on what is read from it. Not every loop of a decoder pauses, and a compressed string
+ * may be far longer than the payload.
+ */
+function meteredInput(session: Session, content: Uint8Array): Input {
+  const spendOnString = (bytes: number) => session.spend(bytes / BYTES_PER_FUEL.string, bytes);
+  const readAt = (position: number, length: number) => {
+    if (length > WINDOW_BYTES) spendOnString(length);
+    else session.spend(length / BYTES_PER_FUEL.decoded);
+    return content.subarray(position, position + length);
+  };
+  return new Input(readAt, content.length, spendOnString);
+}
+
 /** The commands that store the payload's value under an absent key. */
 function* callsFor(
   session: Session,
@@ -80,10 +98,11 @@ function* callsFor(
   payload: string,
   consumers: ConsumerTimes[],
 ): Steps<Args[]> {
-  // The payload may be compressed to a small share of its content.
-  session.spend(payload.length >> 3);
-  const { input, version = 0 } = openPayload(payload) ?? {};
-  if (input === undefined) throw new CommandError(BAD_PAYLOAD);
+  session.spend(0, payload.length);
+  const opened = yield* openPayload(payload, (bytes) => session.spend(bytes / PAYLOAD_BYTES_PER_FUEL));
+  if (opened === undefined) throw new CommandError(BAD_PAYLOAD);
+  const { content, version } = opened;
+  const input = meteredInput(session, content);
   const findings: Findings = { obstacle: undefined, consumers };
   const calls: Args[] = [];
   try {

@@ -2,6 +2,7 @@
 
 import { RDB_VERSION, ValueType } from "../../../core/rdb/format.ts";
 import { encodeByte, encodeLength } from "../../../core/rdb/output.ts";
+import { finished } from "../../../core/keyspace/steps.ts";
 import { sealPayload } from "../../../core/rdb/payload.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
 import { blob, place, text } from "../sweep/data.ts";
@@ -37,7 +38,7 @@ export function documentOf(size: number): string {
 export function setPayloadOf(size: number): string {
   const members = numbers(size).map((n) => encodeLength(`m${n}`.length) + `m${n}`);
   return readBinary(
-    sealPayload([encodeByte(ValueType.Set), encodeLength(size), members.join("")], RDB_VERSION),
+    finished(sealPayload([encodeByte(ValueType.Set), encodeLength(size), members.join("")], RDB_VERSION)),
   );
 }
 

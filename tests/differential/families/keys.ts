@@ -3,13 +3,14 @@
 import type { Dice } from "../dice.ts";
 import { type Family, sameShape, within } from "../family.ts";
 import { expiryTime, SKEW_SECONDS } from "../times.ts";
+import { finished } from "../../../core/keyspace/steps.ts";
 import { sealPayload } from "../../../core/rdb/payload.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
 
 const EXPIRES = [["expire", "ex"], ["pexpire", "px"], ["expireat", "exat"], ["pexpireat", "pxat"]] as const;
 
 /** Of the string `v`. */
-const PAYLOAD = readBinary(sealPayload(["\0\x01v"], 10));
+const PAYLOAD = readBinary(finished(sealPayload(["\0\x01v"], 10)));
 
 const database = (d: Dice) => d.chance(0.1) ? d.pick([-1, 16, "x", 2 ** 31]) : d.below(2);
 

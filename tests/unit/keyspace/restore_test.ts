@@ -5,6 +5,7 @@ import { MemoryKeyspace } from "./memory.ts";
 import { fuzz } from "../fuzz.ts";
 import { Refusal } from "../../../core/keyspace/context.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
+import { finished } from "../../../core/keyspace/steps.ts";
 import { sealPayload } from "../../../core/rdb/payload.ts";
 
 Deno.test("a malformed payload is stored as a sound value, or leaves the key as it was", () => {
@@ -18,7 +19,13 @@ Deno.test("a malformed payload is stored as a sound value, or leaves the key as 
     bytes[random.below(bytes.length)] = random.below(random.pick([2, 30, 256]));
     keyspace.call("set to old");
     try {
-      const reply = keyspace.call("restore", "to", 0, readBinary(sealPayload([bytes], 12)), "replace");
+      const reply = keyspace.call(
+        "restore",
+        "to",
+        0,
+        readBinary(finished(sealPayload([bytes], 12))),
+        "replace",
+      );
       if (reply === "+OK") return assertEquals(keyspace.audit(), []);
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;

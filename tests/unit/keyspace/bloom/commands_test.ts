@@ -166,7 +166,7 @@ Deno.test("a damaged first chunk or payload is refused, or gives a filter that w
     };
     kv.call("bf.insert", "f", "capacity", 2, "items", "a", "b", "c");
     const chunk = spoil(chunksOf(kv, "f")[0]![1]);
-    const payload = sealPayload([spoil((kv.call("dump", "f") as string).slice(0, -10))], 10);
+    const payload = finished(sealPayload([spoil((kv.call("dump", "f") as string).slice(0, -10))], 10));
     for (const call of [["bf.loadchunk", "g", 1, chunk], ["restore", "h", 0, readBinary(payload)]]) {
       const key = call[1]!;
       if (kv.call(...call) !== "+OK") assertEquals(kv.call("exists", key), 0);
