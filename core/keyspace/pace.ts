@@ -33,6 +33,19 @@ export function mapPaced<T, R>(
   return collected(items.values().map(map));
 }
 
+/** Parses a command's words with {@link mapPaced}, and spends this much fuel on each. */
+export function parsePaced<T, R>(
+  context: Pick<Context, "expect" | "spend">,
+  words: readonly T[],
+  fuel: number,
+  parse: (word: T, index: number) => R,
+): R[] | Steps<R[]> {
+  return mapPaced(context, words, fuel * words.length, (word, index) => {
+    context.spend(fuel);
+    return parse(word, index);
+  });
+}
+
 /** The bytes that {@link joinedPaced} copies in one step, and for 1 of fuel. */
 const COPIED_BYTES = { step: 1 << 20, perFuel: 2048 };
 

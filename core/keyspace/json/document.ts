@@ -161,7 +161,7 @@ export class JsonDocument {
    * that this writes. The caller must put the result into exactly one place of the document.
    */
   *store(text: string): Steps<Json> {
-    this.context.spend(text.length / COPIED_BYTES_PER_FUEL);
+    this.context.spend(text.length / COPIED_BYTES_PER_FUEL, text.length);
     if (!this.#needsNode(text, 0, text.length)) return text;
     return (yield* this.#spread(text, 0)).reference;
   }

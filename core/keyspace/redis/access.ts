@@ -1,6 +1,8 @@
 /** How commands read, replace and delete whole keys of the session's database, whatever their type. */
 
 import type { Value } from "../drafts.ts";
+import { mapPaced } from "../pace.ts";
+import { asSteps, type Steps } from "../steps.ts";
 import { type Row, RowType, TYPE_NAMES } from "../rows.ts";
 import type { Session } from "./command.ts";
 import { wrongType } from "../protocol/errors.ts";
@@ -18,20 +20,21 @@ export function readTyped(session: Session, key: string, type: RowType): Row<Val
   return ofType(session.rows.readDraft(session.db, key), type);
 }
 
-/**
- * Returns the rows of these keys, and throws WRONGTYPE if one has another type. It reads all before it checks any, so
- * that keys of other slots are requested together.
- */
-export function readAllTyped(session: Session, keys: readonly string[], type: RowType): (Row | undefined)[] {
-  return readAll(session, keys).map((row) => ofType(row, type));
+/** Maps a command's keys with a function that reads each. Many keys take steps. */
+export function mapKeys<R>(
+  session: Session,
+  keys: readonly string[],
+  read: (key: string, index: number) => R,
+): Steps<R[]> {
+  return asSteps(mapPaced(session, keys, KEY_FUEL.read * keys.length, read));
 }
 
 /**
  * Reads the rows of keys of any type. A command calls this before it fails on one key, so that one trial run finds all
  * misses.
  */
-export function readAll(session: Session, keys: readonly string[]): (Row | undefined)[] {
-  return keys.map((key) => session.rows.read(session.db, key));
+export function readAll(session: Session, keys: readonly string[]): Steps<(Row | undefined)[]> {
+  return mapKeys(session, keys, (key) => session.rows.read(session.db, key));
 }
 
 /**
@@ -40,6 +43,11 @@ export function readAll(session: Session, keys: readonly string[]): (Row | undef
  */
 export function readAllDrafts(session: Session, keys: readonly string[]): (Row<Value> | undefined)[] {
   return keys.map((key) => session.rows.readDraft(session.db, key));
+}
+
+/** Like {@link readAllDrafts}, for a command that may pause. */
+export function readManyDrafts(session: Session, keys: readonly string[]): Steps<(Row<Value> | undefined)[]> {
+  return mapKeys(session, keys, (key) => session.rows.readDraft(session.db, key));
 }
 
 /** Returns the row if it is absent or has this type, and throws WRONGTYPE otherwise. */

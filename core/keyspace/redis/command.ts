@@ -240,11 +240,6 @@ export interface RedisCommand extends CommandSpec {
    * steps.
    */
   readonly run: (session: Session, args: Args) => Begun;
-  /**
-   * True if the command does little more than copy the list of its arguments before it takes steps for them. Any other
-   * one needs a worker for very many arguments. Leaving this out is always safe.
-   */
-  readonly pacesArguments?: true;
   /** Whether the script that this call has just run declares `allow-oom`. */
   readonly allowsOom?: (args: Args) => boolean;
   /** How blocked clients are served. It is defined exactly if the command has the flag `blocking`. */

@@ -23,7 +23,6 @@ import {
   type Flagged,
   hasArity,
   keyCountOf,
-  type RedisCommand,
   type Session,
   titleOf,
 } from "./command.ts";
@@ -181,7 +180,7 @@ function runCommand(session: Session, args: Args): Begun {
   if (!hasArity(command, args)) {
     return { type: "error", text: `ERR wrong number of arguments for '${command.name}' command` };
   }
-  session.spend(1 + argumentsFuel(command, args));
+  session.spend(1 + argumentsFuel(args));
   session.onCall?.(session.db, args);
   if (session.isInScript) (session.trace ??= new Trace(false)).count(titleOf(command, args));
   const lookups = session.rows.lookups?.();
@@ -189,9 +188,12 @@ function runCommand(session: Session, args: Args): Begun {
   return command.run(session, args);
 }
 
-/** The fuel for what a command does with its arguments in its first step, and does not account for itself. */
-function argumentsFuel({ pacesArguments }: RedisCommand, { length }: Args): number {
-  return pacesArguments ? Math.min(length >> 2, AT_ONCE_FUEL_MAX + (length >> 5)) : length >> 2;
+/**
+ * The fuel for what a command does with its arguments in its first step, and does not account for itself. With very
+ * many, it may do little more than copy their list. Costlier work on each belongs in `mapPaced`.
+ */
+function argumentsFuel({ length }: Args): number {
+  return Math.min(length >> 2, AT_ONCE_FUEL_MAX + (length >> 5));
 }
 
 /** How many keys the command looks up, as the hit rate counts them. */

@@ -4,7 +4,7 @@ import { RowType } from "../rows.ts";
 import { collected, type Steps } from "../steps.ts";
 import { LISTED_MAX } from "../tree/member_map.ts";
 import { PAGE_BYTES } from "../tree/page.ts";
-import { readAll, readAllTyped } from "./access.ts";
+import { mapKeys, readAll } from "./access.ts";
 import { checkElementBytes } from "./collection.ts";
 import type { Args } from "../protocol/args.ts";
 import type { RedisCommand, Session } from "./command.ts";
@@ -34,9 +34,9 @@ const ORDERED_INTEGERS_MAX = 512;
 const asMembers = (names: readonly string[]) => names.map((name) => ({ name, value: "" }));
 const open = (session: Session, key: string) => MemberMap.open(session, key, RowType.Set);
 
-function openAll(session: Session, keys: readonly string[]): MemberMap[] {
-  readAllTyped(session, keys, RowType.Set);
-  return keys.map((key) => open(session, key));
+function* openAll(session: Session, keys: readonly string[]): Steps<MemberMap[]> {
+  yield* readAll(session, keys);
+  return yield* mapKeys(session, keys, (key) => open(session, key));
 }
 
 /** Whether Redis would keep these members as a sorted array of integers. */
@@ -76,11 +76,11 @@ function* srem(session: Session, args: Args): Steps<Reply> {
   return removed;
 }
 
-function smove(session: Session, args: Args): Reply {
+function* smove(session: Session, args: Args): Steps<Reply> {
   const keys = args.slice(1, 3);
   const name = args[3]!;
-  if (readAll(session, keys)[0] === undefined) return 0;
-  const [from, to] = openAll(session, keys) as [MemberMap, MemberMap];
+  if ((yield* readAll(session, keys))[0] === undefined) return 0;
+  const [from, to] = (yield* openAll(session, keys)) as [MemberMap, MemberMap];
   if (keys[0] === keys[1]) return Number(from.has(name));
   if (!from.delete(name)) return 0;
   from.save("srem");
@@ -128,7 +128,7 @@ function* sintercard(session: Session, args: Args): Steps<Reply> {
     cursor.expect("limit", 1);
     limit = parseCount(cursor.next(), "ERR LIMIT can't be negative");
   }
-  const sets = smallestFirst(openAll(session, args.slice(2, 2 + count)));
+  const sets = smallestFirst(yield* openAll(session, args.slice(2, 2 + count)));
   return (yield* intersection(session, sets, byPlace(sets), limit || Infinity)).length;
 }
 
@@ -157,12 +157,13 @@ const REMOVE = { ...SET, flags: ["write", "fast"] } as const;
 
 /** A command that combines sets, and its variant that stores the result. */
 function combining(name: string, operation: Operation): RedisCommand[] {
-  function combine(session: Session, keys: Args): Steps<MemberList> {
-    const sets = operation === intersection ? smallestFirst(openAll(session, keys)) : openAll(session, keys);
-    return operation(session, sets, byPlace(sets));
+  function* combine(session: Session, keys: Args): Steps<MemberList> {
+    const opened = yield* openAll(session, keys);
+    const sets = operation === intersection ? smallestFirst(opened) : opened;
+    return yield* operation(session, sets, byPlace(sets));
   }
   function* store(session: Session, args: Args): Steps<Reply> {
-    readAll(session, args.slice(1));
+    session.rows.read(session.db, args[1]!);
     const members = yield* combine(session, args.slice(2));
     const result = MemberMap.replacing(session, args[1]!, RowType.Set);
     checkElementBytes(session, members.longestName);
@@ -218,10 +219,9 @@ export const SET_COMMANDS: readonly RedisCommand[] = [
     ...SET,
     flags: ["write", "denyoom", "fast"],
     keySpecs: [KeyRole.Insert],
-    pacesArguments: true,
     run: sadd,
   },
-  { name: "srem", arity: -3, ...REMOVE, keySpecs: [KeyRole.Delete], pacesArguments: true, run: srem },
+  { name: "srem", arity: -3, ...REMOVE, keySpecs: [KeyRole.Delete], run: srem },
   { name: "spop", arity: -2, ...REMOVE, keySpecs: [KeyRole.Take], run: spop },
   {
     name: "smove",

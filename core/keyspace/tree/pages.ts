@@ -23,6 +23,8 @@ const PROBES_MAX = 2;
 const SCANNED_KEPT_MAX = 8;
 /** The most pages of a command that are found by a linear search of their list. For more, making a map is cheaper. */
 const LISTED_MAX = 16;
+/** A page in pieces is held as its pieces, joined, and as a string. */
+const COPIES_OF_LONG_PAGE = 3;
 /** The number of pages that one step writes. */
 export const WRITTEN_PER_STEP = 256;
 
@@ -32,7 +34,7 @@ export interface PageSource {
   read(name: string, upcoming?: () => Iterable<string>, isSkimmed?: boolean): Value | undefined;
   /** It may be `Infinity` if the collection is never saved. */
   readonly pieceBytes: number;
-  spend(fuel: number): void;
+  spend(fuel: number, bytes?: number): void;
   expect?(fuel: number, rows: number): void;
   random(): number;
 }
@@ -155,7 +157,7 @@ export class Pages {
     const load = () => {
       // The fuel is spent before any piece is read, so that an ordinary run gives up at once on what it could not
       // return.
-      this.source.spend(stub.size >> 7);
+      this.source.spend(stub.size >> 8, COPIES_OF_LONG_PAGE * stub.size);
       return Page.decode(joinPieces(stub, (name, upcoming) => this.source.read(name, upcoming)), height);
     };
     return height > 0 ? load() : Page.outline(stub.keyStart, load);

@@ -105,8 +105,12 @@ export function* leafRangesOf(
         continue;
       }
       const page = root.height === 0 ? root : pages.peek(span, upcoming);
-      // The bytes count, so that the budget also bounds the memory of a reply.
-      const bytes = high - low === page.length ? page.byteLength : page.bytesBetween(low, high);
+      // The bytes count, so that the budget also bounds the memory of a reply. Those of an outline count when it is loaded.
+      const bytes = page.isOutline
+        ? 0
+        : high - low === page.length
+        ? page.byteLength
+        : page.bytesBetween(low, high);
       pages.source.spend(1 + ((high - low) >> 3) + (bytes >> 7));
       yield { page: page.isOutline ? page.encoded().whole() : page, from: low, to: high, rank: span.rank };
     }

@@ -15,7 +15,7 @@ import { checkChannel } from "./key_checks.ts";
 import { isLargeWork, isStageable } from "./thresholds.ts";
 import type { GrantScope } from "../delegation/names.ts";
 import { SHORT_KEYS_MAX } from "./peeker.ts";
-import { BATCH_FUEL, PIPELINE_FUEL, RunFuel, TOO_LONG, UNIT_FUEL_MAX } from "./run_fuel.ts";
+import { BATCH_FUEL, LONG_COPY, PIPELINE_FUEL, RunFuel, TOO_LONG, UNIT_FUEL_MAX } from "./run_fuel.ts";
 import { growsFullIndex, limitsOf, RunMemory, SMALL_REPLY_BYTES } from "./run_memory.ts";
 import { RunMessages } from "./run_messages.ts";
 import { MANY_NAMES, RunMisses, SLICED_KEYS_MAX } from "./run_misses.ts";
@@ -286,6 +286,11 @@ export class Run implements RunHooks {
   }
 
   #checkWork(bytes: number): void {
+    if (bytes >= LONG_COPY.bytes) {
+      // The copy is still to come, so a unit that must run in slices loses no work if it ends here.
+      this.#expect(0);
+      this.#fuel.allowLongCopy();
+    }
     this.#fuel.check();
     if (!this.memory.admitsWork(this.#fuel.ofUnit, bytes)) throw NO_ROOM;
     if (this.memory.holdsTooMuch(this.#fuel.ofUnit)) throw HOLDS_TOO_MUCH;

@@ -16,6 +16,11 @@ const STEP_FUEL_MAX = 300_000;
  */
 export const MOVABLE_STEP_FUEL_MAX = 50_000;
 /**
+ * The same limit for a step that allocates at least `bytes` at once, to copy a long value. Such a copy cannot pause, and its fuel is a
+ * generous estimate. With less fuel than this, a worker's start would cost several times as much as the command.
+ */
+export const LONG_COPY = { bytes: 4 << 20, stepFuelMax: 200_000 };
+/**
  * The most fuel that a short unit may spend. One that needs more is long: it is reported as not done, and comes again
  * alone.
  */
@@ -57,7 +62,9 @@ export class RunFuel {
   #unitStart = 0;
   #sliceStart = 0;
   #stepStart = 0;
+  /** The limit of the current step, and that with which each step of the current unit begins. */
   #stepFuelMax = STEP_FUEL_MAX;
+  #usualStepFuelMax = STEP_FUEL_MAX;
   /** The fuel that the current unit has been given so far. */
   #unitFuelMax = UNIT_FUEL_MAX;
   /** Whether the current unit has spent all that any unit may, so that a worker would refuse it too. */
@@ -84,7 +91,12 @@ export class RunFuel {
     this.#unitStart = this.#sliceStart = this.#stepStart = this.spent;
     this.#unitFuelMax = UNIT_FUEL_MAX;
     this.isExhausted = false;
-    this.#stepFuelMax = isMovable ? MOVABLE_STEP_FUEL_MAX : STEP_FUEL_MAX;
+    this.#stepFuelMax = this.#usualStepFuelMax = isMovable ? MOVABLE_STEP_FUEL_MAX : STEP_FUEL_MAX;
+  }
+
+  /** Gives the current step the limit of a {@link LONG_COPY}. */
+  allowLongCopy(): void {
+    this.#stepFuelMax = Math.max(this.#stepFuelMax, LONG_COPY.stepFuelMax);
   }
 
   /** The fuel that may still be spent before the current unit or step reaches its limit. */
@@ -129,6 +141,7 @@ export class RunFuel {
     this.spent += FUEL_PER_STEP;
     this.check();
     this.#stepStart = this.spent;
+    this.#stepFuelMax = this.#usualStepFuelMax;
     const sliceFuel = this.spent - this.#sliceStart;
     if (this.mode !== "sliced") {
       if (sliceFuel > SHORT_FUEL_MAX) throw TOO_LONG;

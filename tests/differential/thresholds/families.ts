@@ -120,6 +120,10 @@ export const FAMILIES: Readonly<Record<string, Readonly<Record<string, TrialOf>>
   lists: {
     rpush: (all) => ({ commands: [["rpush", "to", ...all]], after: lines("lrange to 0 -1") }),
     lpush: (all) => ({ commands: [["lpush", "to", ...all]], after: lines("lrange to 0 -1") }),
+    element: (all) => ({
+      commands: [["rpush", "to", all.join("")], ["lindex", "to", "0"]],
+      after: lines("lpop to"),
+    }),
     lrange: onList("lrange from 0 -1"),
     lpop: onList((all) => lines(`lpop from ${all.length}`)),
     lmpop: onList((all) => lines(`lmpop 2 absent from right count ${all.length}`)),
@@ -132,6 +136,7 @@ export const FAMILIES: Readonly<Record<string, Readonly<Record<string, TrialOf>>
   sets: {
     sadd: (all) => ({ commands: [["sadd", "to", ...all]], after: lines("smembers to"), isUnordered: true }),
     srem: onSet((all) => [["srem", "from", ...all]]),
+    smismember: onSet((all) => [["smismember", "from", "absent", ...all]]),
     sinter: onSet("sinter from from"),
     sunionstore: onSet("sunionstore to from"),
     sdiffstore: onSet("sdiffstore to from absent"),
@@ -151,6 +156,7 @@ export const FAMILIES: Readonly<Record<string, Readonly<Record<string, TrialOf>>
       after: lines("hvals to"),
       isUnordered: true,
     }),
+    value: (all) => ({ commands: [["hset", "to", "field", all.join("")], ["hget", "to", "field"]] }),
     hmget: onHash((all) => [["hmget", "from", ...names(all)]]),
     hdel: onHash((all) => [["hdel", "from", ...names(all)]]),
     hexpire: onHash((all) => [["hexpire", "from", "100000", "fields", `${all.length}`, ...names(all)]]),
@@ -165,6 +171,7 @@ export const FAMILIES: Readonly<Record<string, Readonly<Record<string, TrialOf>>
     xreadgroup: onStream(() =>
       multi(lines("xgroup create from group 0", "xreadgroup group group reader streams from >"))
     ),
+    xdel: onStream((all) => [["xdel", "from", ...all.map((_, i) => `${i + 1}-0`)]]),
     xtrim: onStream("xtrim from maxlen 1"),
     copy: onStream("copy from to"),
   },
@@ -208,6 +215,12 @@ export const FAMILIES: Readonly<Record<string, Readonly<Record<string, TrialOf>>
     keys: (all) => ({ ...onKeys("keys k*")(all), isUnordered: true }),
     mget: onKeys((all) => [["mget", ...names(all)]]),
     del: onKeys((all) => [["del", ...names(all)]]),
+    sunionstore: (all) => ({
+      before: all.map((element, index) => ["sadd", ...named(element, index)]),
+      commands: [["sunionstore", "to", ...names(all)]],
+      after: lines("smembers to"),
+      isUnordered: true,
+    }),
   },
   transactions: {
     pipeline: (all) => ({

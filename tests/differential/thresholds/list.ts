@@ -157,6 +157,7 @@ export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, n
       ROUTER_BATCH_BYTES: batch.BATCH_BYTES, // It fills a batch.
       IN_FLIGHT_BYTES_MAX: inFlight.IN_FLIGHT_BYTES_MAX, // A pipeline waits for its replies.
       READ_AHEAD_BYTES: readAhead.READ_AHEAD_BYTES, // Its connection stops reading.
+      LONG_COPY_BYTES: runFuel.LONG_COPY.bytes, // The step that copies it may take longer.
       REQUEST_BYTES_MAX: unit.REQUEST_BYTES_MAX, // It is uploaded in parts.
       ORDINARY_BYTES_MAX: unit.ORDINARY_BYTES_MAX, // It is long from the start.
     },
@@ -188,6 +189,7 @@ export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, n
       SHORT_FUEL_MAX: runFuel.SHORT_FUEL_MAX, // It runs in slices.
       PIPELINE_FUEL: runFuel.PIPELINE_FUEL, // A pipeline is cut.
       MOVABLE_STEP_FUEL_MAX: runFuel.MOVABLE_STEP_FUEL_MAX, // It goes to a worker, unless it can pause.
+      LONG_COPY_STEP_FUEL_MAX: runFuel.LONG_COPY.stepFuelMax, // The copy of a long value goes to a worker.
       UNIT_FUEL_MAX: runFuel.UNIT_FUEL_MAX, // It needs leave to go on.
     },
   },

@@ -1,10 +1,15 @@
 /** A long unit goes on past the limits of an ordinary run, and ends whichever way it takes. */
 
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { REPLY_BYTES_MAX } from "../../../core/keyspace/context.ts";
 import { SHORT_ENTRY_BYTES_MAX } from "../../../core/keyspace/redis/streams/long_entry.ts";
 import { upcomingAfter } from "../../../core/keyspace/tree/upcoming.ts";
-import { MOVABLE_STEP_FUEL_MAX, RunFuel, UNIT_FUEL_MAX } from "../../../core/txn/execution/run_fuel.ts";
+import {
+  LONG_COPY,
+  MOVABLE_STEP_FUEL_MAX,
+  RunFuel,
+  UNIT_FUEL_MAX,
+} from "../../../core/txn/execution/run_fuel.ts";
 import { SLICED_KEYS_MAX } from "../../../core/txn/execution/run_misses.ts";
 import { OVERLAY_BYTES_MAX, RECORD_ROWS_MAX } from "../../../core/txn/execution/run_size.ts";
 import { Turns } from "../../../core/txn/execution/slices.ts";
@@ -134,7 +139,7 @@ Deno.test("going on: a BITOP of a very long string begins without a long step", 
   assertEquals(w.counts.workers, 0);
 });
 
-Deno.test("going on: very many arguments need no worker if the command takes steps for them", async () => {
+Deno.test("going on: very many arguments need no worker", async () => {
   using w = await countingWorld();
   const send = (...call: (string | string[])[]) => w.run(w.connect().send("", { calls: [call.flat()] }));
   // Repeated words keep the collections small.
@@ -144,6 +149,79 @@ Deno.test("going on: very many arguments need no worker if the command takes ste
     const key = command === "rpush" ? "list" : command[0]!;
     assertEquals([await send(command, key, words), w.counts.workers], [`${reply}`, 0], command);
   }
+});
+
+Deno.test("going on: very many words that must be parsed need no worker", async () => {
+  using w = await countingWorld();
+  const send = (...call: (string | string[])[]) => w.run(w.connect().send("", { calls: [call.flat()] }));
+  const repeated = (...words: string[]) =>
+    Array(Math.ceil(5 * MOVABLE_STEP_FUEL_MAX / words.length)).fill(words).flat();
+  await w.call(
+    "xadd stream 1-0 f v; xgroup create stream group 0; xreadgroup group group c streams stream >",
+  );
+  assertEquals(await send("pfadd", "sketch", repeated("a", "b")), "1");
+  assertEquals(await send("geoadd", "places", repeated("1.5", "2.5", "a")), "1");
+  assertEquals(await send("xclaim", "stream", "group", "d", "0", repeated("2-0"), "1-0", "justid"), "1-0");
+  assertEquals(await send("xack", "stream", "group", repeated("1-0")), "1");
+  assertEquals(await send("xdel", "stream", repeated("1-0")), "1");
+  assertEquals(
+    await send("bitfield", "bits", repeated("overflow", "sat"), "incrby", "u8", "0", "300"),
+    "255",
+  );
+  assertEquals(w.counts.workers, 0);
+});
+
+Deno.test("going on: a command that reads very many keys needs no worker", async () => {
+  using w = await countingWorld();
+  const send = (...call: (string | string[])[]) => w.run(w.connect().send("", { calls: [call.flat()] }));
+  const absent = Array.from({ length: MOVABLE_STEP_FUEL_MAX / 2 }, (_, i) => `k${i}`);
+  await w.call("pfadd sketch a b; sadd set a; set bits x; json.set json $ 7; xadd stream 1-0 f v");
+  assertEquals(await send("pfcount", absent, "sketch"), "2");
+  assertEquals(await send("sunion", absent, "set"), "a");
+  assertEquals(await send("zunionstore", "to", `${absent.length + 1}`, absent, "set"), "1");
+  assertEquals(await send("bitop", "or", "to", absent, "bits"), "1");
+  assertMatch(await send("json.mget", absent, "json", "$"), /\[7\]$/);
+  assertEquals(
+    await send("xread", "streams", absent, "stream", absent.map(() => "0"), "0"),
+    "stream 1-0 f v",
+  );
+  assertEquals(w.counts.workers, 0);
+});
+
+Deno.test("going on: a long element needs a worker only if its copies take far longer than another step", async () => {
+  using w = await countingWorld();
+  const send = (...call: string[]) => w.run(w.connect().send("", { calls: [call] }));
+  const element = "x".repeat(300 * MOVABLE_STEP_FUEL_MAX);
+  assertEquals([await send("rpush", "list", element), await send("hset", "hash", "f", element)], ["1", "1"]);
+  for (const read of ["lindex list 0", "lrange list 0 -1", "hget hash f", "lpop list"]) {
+    assert(await w.call(read) === element, read);
+  }
+  assertEquals(await send("eval", "return #ARGV[1]", "0", element), `${element.length}`);
+  assertEquals(w.counts.workers, 0);
+  assertEquals([await send("rpush", "list", "x".repeat(256 * LONG_COPY.stepFuelMax)), w.counts.workers], [
+    "1",
+    1,
+  ]);
+});
+
+Deno.test("going on: only the step that copies a long value gets more fuel", () => {
+  const fuel = new RunFuel("sliced", () => UNIT_FUEL_MAX);
+  fuel.beginUnit(true);
+  fuel.allowLongCopy();
+  fuel.spent += 2 * MOVABLE_STEP_FUEL_MAX;
+  fuel.endStep();
+  fuel.spent += 2 * MOVABLE_STEP_FUEL_MAX;
+  assertThrows(() => fuel.endStep(), Error, "in one step");
+});
+
+Deno.test("going on: DUMP and RESTORE of a large collection need no worker", async () => {
+  using w = await countingWorld();
+  const elements = Array.from({ length: MOVABLE_STEP_FUEL_MAX / 50 }, (_, i) => `${i}`.padEnd(8000, "."));
+  await w.push("list", elements);
+  const payload = await w.call("dump list");
+  assertEquals(await w.run(w.connect().send("", { calls: [["restore", "copy", "0", payload]] })), "OK");
+  assertEquals(w.counts.workers, 0);
+  assert(await w.call("lrange copy 0 -1") === elements.join(" "));
 });
 
 Deno.test("going on: a ZADD of very many members needs no worker", async () => {

@@ -1,6 +1,7 @@
 /** GEOADD, and the commands that read the positions of named members. A geo index is an ordinary sorted set. */
 
-import type { Steps } from "../../steps.ts";
+import { parsePaced } from "../../pace.ts";
+import { andThen, type Steps } from "../../steps.ts";
 import type { Args } from "../../protocol/args.ts";
 import type { RedisCommand, Session } from "../command.ts";
 import { KeyRole } from "../key_specs.ts";
@@ -13,15 +14,17 @@ import { geohashOf, pointOf, scoreOf } from "../../geo/grid.ts";
 import { distanceBetween } from "../../geo/shapes.ts";
 import { distanceReply, parsePoint, parseUnit, pointReply } from "../../geo/text.ts";
 
+/** The approximate fuel for parsing a position, and finding its score. */
+const POINT_FUEL = 1;
+
 function geoadd(session: Session, args: Args): Reply | Steps<Reply> {
   const [options, words] = leadingOptions(args, ["nx", "xx", "ch"]);
   const hasTriples = words.length > 0 && words.length % 3 === 0;
   if (!hasTriples || (options.nx && options.xx)) throw syntaxError();
-  const entries: Scored[] = [];
-  for (let i = 0; i < words.length; i += 3) {
-    entries.push({ name: words[i + 2]!, score: scoreOf(parsePoint(words[i]!, words[i + 1]!)) });
-  }
-  return addMembers(session, args[1]!, entries, options);
+  const entries = parsePaced(session, words.filter((_, i) => i % 3 === 2), POINT_FUEL, (name, i) => (
+    { name, score: scoreOf(parsePoint(words[3 * i]!, words[3 * i + 1]!)) }
+  ));
+  return andThen(entries, (all: Scored[]) => addMembers(session, args[1]!, all, options));
 }
 
 function geopos(session: Session, args: Args): Reply | Steps<Reply> {

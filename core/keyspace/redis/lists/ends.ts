@@ -131,7 +131,6 @@ function commandsOf(end: End): RedisCommand[] {
     ...ONE_LIST,
     ...ADDS,
     keySpecs: [KeyRole.Insert],
-    pacesArguments: true,
   } as const;
   return [
     { name: `${end}push`, ...pushing, run: (session, args) => pushTo(session, args, end, true) },

@@ -30,11 +30,13 @@ export interface Values<M> {
  * and its reply.
  */
 const BYTES_PER_DRAW = 32;
+/** The approximate fuel for drawing one position. */
+const DRAW_FUEL = 0.25;
 
 /** `count` different ranks below `size`, or all of them, in random order. */
 export function distinctRanks(session: Session, size: number, count: number): number[] {
   const length = Math.min(size, count);
-  session.spend(length);
+  session.spend(DRAW_FUEL * length, BYTES_PER_DRAW * length);
   // A Fisher-Yates shuffle that stops early, and stores only the places that it has changed.
   const moved = new Map<number, number>();
   return Array.from({ length }, (_, i) => {
@@ -50,11 +52,10 @@ export function distinctRanks(session: Session, size: number, count: number): nu
  * A negative count allows repeats, so only the fuel bounds it, which is spent before anything is allocated.
  */
 function drawRanks(session: Session, size: number, count: number): number[] {
-  const length = count < 0 ? -count : Math.min(count, size);
-  session.spend(count < 0 ? length : length >> 3, BYTES_PER_DRAW * length);
-  if (count >= size) return Array.from({ length: size }, (_, rank) => rank);
-  if (count >= 0) return distinctRanks(session, size, count);
-  return Array.from({ length: -count }, () => Math.floor(session.random() * size));
+  if (count >= 0 && count < size) return distinctRanks(session, size, count);
+  const length = count < 0 ? -count : size;
+  session.spend(DRAW_FUEL * length, BYTES_PER_DRAW * length);
+  return Array.from({ length }, (_, rank) => count < 0 ? Math.floor(session.random() * size) : rank);
 }
 
 function parseArguments(args: Args, option: string | undefined): { count: number; withValues: boolean } {

@@ -129,8 +129,8 @@ function isAtShardPort({ shard }: Session): boolean {
  */
 function withLoadLimit(session: Session): Session {
   const fuelMax = session.spent() + LOAD_FUEL_MAX;
-  const spend = (fuel: number) => {
-    session.spend(fuel);
+  const spend = (fuel: number, bytes?: number) => {
+    session.spend(fuel, bytes);
     if (session.spent() <= fuelMax) return;
     throw new CommandError(
       "ERR FUNCTION LOAD timeout: the library works for over a second outside its functions",

@@ -1,6 +1,9 @@
 /** The IDs of stream entries, and their spellings in arguments. */
 
 import { readBinary, writeBinary } from "../../../platform/bytes.ts";
+import type { Context } from "../../context.ts";
+import { parsePaced } from "../../pace.ts";
+import { asSteps, type Steps } from "../../steps.ts";
 import { CommandError } from "../../protocol/reply.ts";
 
 /**
@@ -9,6 +12,8 @@ import { CommandError } from "../../protocol/reply.ts";
 export type Id = string;
 
 export const ID_BYTES = 16;
+/** The approximate fuel for parsing an ID. */
+export const ID_FUEL = 0.5;
 export const ID_MIN: Id = "\x00".repeat(ID_BYTES);
 export const ID_MAX: Id = "\xff".repeat(ID_BYTES);
 
@@ -95,6 +100,11 @@ export function idOf(text: string, defaultSequence = 0n): Id | undefined {
 /** Parses an ID like {@link idOf}, but throws the error reply for a bad text. */
 export function parseId(text: string, defaultSequence = 0n): Id {
   return idOf(text, defaultSequence) ?? fail("ERR Invalid stream ID specified as stream command argument");
+}
+
+/** Parses all IDs of a command, before it acts on any. Many take steps. */
+export function parseIds(context: Context, texts: readonly string[]): Steps<Id[]> {
+  return asSteps(parsePaced(context, texts, ID_FUEL, (text) => parseId(text)));
 }
 
 /** An ID, or `-` and `+` for the lowest and the highest. */

@@ -19,7 +19,7 @@ import {
   type Pending,
   requireGroup,
 } from "./group.ts";
-import { formatId, type Id, ID_MIN, idOf, parseEnd, parseId, parseStart } from "./ids.ts";
+import { formatId, type Id, ID_FUEL, ID_MIN, idOf, parseEnd, parseId, parseIds, parseStart } from "./ids.ts";
 import { entryReply, Stream } from "./stream.ts";
 import { OptionCursor } from "../../protocol/options.ts";
 
@@ -32,7 +32,7 @@ function* xack(session: Session, args: Args): Steps<Reply> {
   const group = Group.find(stream, args[2]!);
   if (group === undefined) return 0;
   let acknowledged = 0;
-  for (const id of args.slice(3).map((text) => parseId(text))) {
+  for (const id of yield* parseIds(session, args.slice(3))) {
     if (group.acknowledge(id)) acknowledged++;
     yield;
   }
@@ -47,7 +47,7 @@ const RELEASE_MODES: ReadonlyMap<string, (deliveries: bigint) => bigint> = new M
   ["fatal", () => INT64_MAX],
 ]);
 
-function parseReleaseOptions(args: Args): { ids: Id[]; deliveries: bigint | undefined; isForced: boolean } {
+function parseReleaseOptions(args: Args): { texts: Args; deliveries: bigint | undefined; isForced: boolean } {
   let texts: Args | undefined;
   let deliveries: bigint | undefined;
   let isForced = false;
@@ -63,7 +63,7 @@ function parseReleaseOptions(args: Args): { ids: Id[]; deliveries: bigint | unde
     } else throw new CommandError(`ERR Unrecognized XNACK option '${cursor.next()}'`);
   }
   if (texts === undefined) throw new CommandError("ERR syntax error, expected IDS keyword");
-  return { ids: texts.map((text) => parseId(text)), deliveries, isForced };
+  return { texts, deliveries, isForced };
 }
 
 function* xnack(session: Session, args: Args): Steps<Reply> {
@@ -73,7 +73,7 @@ function* xnack(session: Session, args: Args): Steps<Reply> {
   if (countAfter === undefined) throw new CommandError("ERR mode must be SILENT, FAIL, or FATAL");
   const options = parseReleaseOptions(args);
   let released = 0;
-  for (const id of options.ids) {
+  for (const id of yield* parseIds(session, options.texts)) {
     yield;
     const pending = group.pending(id);
     if (pending === undefined && !(options.isForced && stream.entries.get(id) !== undefined)) continue;
@@ -194,7 +194,9 @@ function* xclaim(session: Session, args: Args): Steps<Reply> {
     parseInteger(args[4]!, "ERR Invalid min-idle-time argument for XCLAIM"),
   );
   const ids: Id[] = [];
-  for (let id; (id = idOf(args[5 + ids.length] ?? "")) !== undefined;) ids.push(id);
+  for (let id; (id = idOf(args[5 + ids.length] ?? "")) !== undefined; yield session.spend(ID_FUEL)) {
+    ids.push(id);
+  }
   const lastId = parseClaimOptions(claim, args.slice(5 + ids.length), stream.nowMs);
   const movesOn = lastId > group.lastId;
   if (movesOn) {

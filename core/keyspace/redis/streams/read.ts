@@ -5,7 +5,7 @@ import { unlessPageMissing } from "../../context.ts";
 import { RowType } from "../../rows.ts";
 import type { Steps } from "../../steps.ts";
 import { type Entry, PAGE_BYTES } from "../../tree/page.ts";
-import { readAllDrafts } from "../access.ts";
+import { mapKeys, readManyDrafts } from "../access.ts";
 import type { Args } from "../../protocol/args.ts";
 import { Blocked, type RedisCommand, type Session } from "../command.ts";
 import { KeyRole, keysAt } from "../key_specs.ts";
@@ -131,9 +131,10 @@ function blocked({ keys, ids, count }: Request, timeoutMs: number, retry: Args, 
 
 function* xread(session: Session, args: Args): Steps<Reply | Blocked> {
   const request = parseRequest(args, false);
-  readAllDrafts(session, request.keys);
-  const reads = request.ids.map((text, i) => {
-    const stream = new Stream(session, request.keys[i]!);
+  yield* readManyDrafts(session, request.keys);
+  const reads = yield* mapKeys(session, request.keys, (key, i) => {
+    const stream = new Stream(session, key);
+    const text = request.ids[i]!;
     if (text === ">") {
       throw new CommandError(
         "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
@@ -147,6 +148,7 @@ function* xread(session: Session, args: Args): Steps<Reply | Blocked> {
   });
   const found: (Reply[] | undefined)[] = [];
   for (const { stream, after, wantsLast } of reads) {
+    if (found.length > 0) yield;
     if (!wantsLast && after >= stream.lastId) {
       found.push(undefined);
       continue;
@@ -168,12 +170,12 @@ function* xreadgroup(session: Session, args: Args): Steps<Reply | Blocked> {
   if (request.reader === undefined) throw new CommandError("ERR Missing GROUP option for XREADGROUP");
   const [groupName, consumerName] = request.reader;
   const { keys, count, isNoAck, idleMsMin, timeoutMs } = request;
-  readAllDrafts(session, keys);
+  yield* readManyDrafts(session, keys);
   const open = opener(session);
-  const reads = request.ids.map((text, i) => (
+  const reads = yield* mapKeys(session, keys, (key, i) => (
     {
-      group: requireGroup(open(keys[i]!), groupName, " in XREADGROUP with GROUP option"),
-      after: parseGroupId(text),
+      group: requireGroup(open(key), groupName, " in XREADGROUP with GROUP option"),
+      after: parseGroupId(request.ids[i]!),
     }
   ));
   const allowance = new Allowance(consumerName);
@@ -181,6 +183,7 @@ function* xreadgroup(session: Session, args: Args): Steps<Reply | Blocked> {
   const found: (Reply[] | undefined)[] = [];
   const hasRepeats = keys.length > 1 && new Set(keys).size < keys.length;
   for (const { group, after } of reads) {
+    if (found.length > 0) yield;
     const { stream } = group;
     // A stream that is named twice has changed in between. A missing page leaves it half changed, so the trial must end.
     const entries = yield* hasRepeats

@@ -10,7 +10,7 @@ import { INT64_MAX, parseIntegerIn } from "../../protocol/numbers.ts";
 import { OptionCursor } from "../../protocol/options.ts";
 import { CommandError, type Reply } from "../../protocol/reply.ts";
 import { Group } from "./group.ts";
-import { type Id, ID_MAX, parseId } from "./ids.ts";
+import { type Id, ID_MAX, parseIds } from "./ids.ts";
 import { keysIn, Stream } from "./stream.ts";
 
 /**
@@ -160,7 +160,7 @@ function* xdelex(session: Session, args: Args): Steps<Reply> {
   if (!stream.exists) return texts.map(() => Result.Absent);
   const deletion = new Deletion(stream, policy);
   const results: number[] = [];
-  for (const id of texts.map((text) => parseId(text))) yield void results.push(deletion.attempt(id));
+  for (const id of yield* parseIds(session, texts)) yield void results.push(deletion.attempt(id));
   deletion.save();
   return results;
 }
@@ -172,7 +172,7 @@ function* xackdel(session: Session, args: Args): Steps<Reply> {
   if (group === undefined) return texts.map(() => Result.Absent);
   const deletion = new Deletion(stream, policy);
   const results: number[] = [];
-  for (const id of texts.map((text) => parseId(text))) {
+  for (const id of yield* parseIds(session, texts)) {
     yield;
     if (!group.acknowledge(id)) {
       results.push(Result.Absent);

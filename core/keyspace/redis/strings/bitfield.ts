@@ -2,7 +2,7 @@
 
 import { copyOf } from "../../../platform/bytes.ts";
 import { mapPaced } from "../../pace.ts";
-import { andThen, type Steps } from "../../steps.ts";
+import { asSteps, type Steps } from "../../steps.ts";
 import type { Args } from "../../protocol/args.ts";
 import type { RedisCommand, Session } from "../command.ts";
 import { KeyRole, type KeySpec, varying } from "../key_specs.ts";
@@ -20,7 +20,7 @@ interface Field {
 }
 
 /** The fuel for the arithmetic of one operation, and about what one takes in all. */
-const OPERATION_FUEL = { own: 5, whole: 12 };
+const OPERATION_FUEL = { parsed: 1, own: 5, whole: 12 };
 
 const OVERFLOWS = ["wrap", "sat", "fail"] as const;
 type Overflow = typeof OVERFLOWS[number];
@@ -49,7 +49,7 @@ function parseField(session: Session, type: string, offset: string): Field {
   };
 }
 
-function parseOperations(session: Session, args: Args): Operation[] {
+function* parseOperations(session: Session, args: Args): Steps<Operation[]> {
   const operations: Operation[] = [];
   let overflow: Overflow = "wrap";
   for (const cursor = new OptionCursor(args, 2); cursor.hasMore;) {
@@ -64,6 +64,7 @@ function parseOperations(session: Session, args: Args): Operation[] {
       const field = parseField(session, cursor.next(), cursor.next());
       operations.push({ verb, field, operand: verb === "get" ? 0n : parseInt64(cursor.next()), overflow });
     } else throw syntaxError();
+    yield session.spend(OPERATION_FUEL.parsed);
   }
   return operations;
 }
@@ -102,9 +103,9 @@ function resultOf({ verb, field, operand, overflow }: Operation, old: bigint): b
   return exact > max ? max : wrapped(field, max + 1n);
 }
 
-function bitfield(session: Session, args: Args, mayWrite: boolean): Reply | Steps<Reply> {
+function* bitfield(session: Session, args: Args, mayWrite: boolean): Steps<Reply> {
   const key = args[1]!;
-  const operations = parseOperations(session, args);
+  const operations = yield* parseOperations(session, args);
   const writes = operations.filter(({ verb }) => verb !== "get");
   if (writes.length > 0 && !mayWrite) {
     throw new CommandError("ERR BITFIELD_RO only supports the GET subcommand");
@@ -124,12 +125,11 @@ function bitfield(session: Session, args: Args, mayWrite: boolean): Reply | Step
     changed ||= grew || result !== old;
     return operation.verb === "set" ? old : result;
   });
-  return andThen(replies, (all: Reply[]) => {
-    // As in Redis, the string grows even if all operations fail.
-    if (changed || grew) value.save();
-    if (changed) session.notify("$", "setbit", session.db, key);
-    return all;
-  });
+  const all = yield* asSteps<Reply[]>(replies);
+  // As in Redis, the string grows even if all operations fail.
+  if (changed || grew) value.save();
+  if (changed) session.notify("$", "setbit", session.db, key);
+  return all;
 }
 
 const KEY = { arity: -2, keys: [1, 1, 1], group: "bitmap" } as const;

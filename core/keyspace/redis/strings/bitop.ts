@@ -132,7 +132,7 @@ function parseOperation(args: Args): Operation {
 function* bitop(session: Session, args: Args): Steps<Reply> {
   const operation = parseOperation(args);
   const key = args[2]!;
-  const sources = readAll(session, args.slice(2)).slice(1).map((row, i) =>
+  const sources = (yield* readAll(session, args.slice(2))).slice(1).map((row, i) =>
     new StringValue(session, args[3 + i]!, row)
   );
   const length = sources.reduce((longest, source) => Math.max(longest, source.length), 0);

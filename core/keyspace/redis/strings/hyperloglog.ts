@@ -55,15 +55,16 @@ function spendOnPass(session: Session, sketch: Uint8Array): void {
   session.spend(Math.min(PASS_FUEL, sketch.length >> 7));
 }
 
-function readUnion(session: Session, keys: Args): Union {
+function* readUnion(session: Session, keys: Args): Steps<Union> {
   const registers = new Uint8Array(REGISTERS);
   let hasDense = false;
-  for (const [i, row] of readAll(session, keys).entries()) {
+  for (const [i, row] of (yield* readAll(session, keys)).entries()) {
     const sketch = checked(row && stringIn(session, keys[i]!, row));
     if (sketch === undefined) continue;
     spendOnPass(session, sketch);
     if (!mergeSketch(registers, sketch)) corrupted();
     hasDense ||= isDense(sketch);
+    yield;
   }
   return { registers, hasDense };
 }
@@ -116,10 +117,13 @@ function pfadd(session: Session, args: Args): Reply | Steps<Reply> {
   });
 }
 
-function pfcount(session: Session, args: Args): Reply {
+function pfcount(session: Session, args: Args): Reply | Steps<Reply> {
   if (args.length > 2) {
     session.spend(PASS_FUEL);
-    return estimate(ranksIn(readUnion(session, args.slice(1)).registers));
+    return andThen<Union, Reply>(
+      readUnion(session, args.slice(1)),
+      ({ registers }) => estimate(ranksIn(registers)),
+    );
   }
   const sketch = checked(readString(session, args[1]!));
   if (sketch === undefined) return 0;
@@ -131,16 +135,16 @@ function pfcount(session: Session, args: Args): Reply {
   return count;
 }
 
-function pfmerge(session: Session, args: Args): Reply {
-  store(session, args[1]!, encodeUnion(session, readUnion(session, args.slice(1))));
+function* pfmerge(session: Session, args: Args): Steps<Reply> {
+  store(session, args[1]!, encodeUnion(session, yield* readUnion(session, args.slice(1))));
   return OK;
 }
 
-function pfdebug(session: Session, [, word = "", key = ""]: Args): Reply {
+function* pfdebug(session: Session, [, word = "", key = ""]: Args): Steps<Reply> {
   const row = session.rows.read(session.db, key);
   const action = word.toLowerCase();
   if (row === undefined) throw new CommandError("ERR The specified key does not exist");
-  const { registers, hasDense } = readUnion(session, [key]);
+  const { registers, hasDense } = yield* readUnion(session, [key]);
   session.spend(PASS_FUEL);
   switch (action) {
     case "encoding":

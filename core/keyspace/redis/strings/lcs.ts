@@ -1,6 +1,7 @@
 /** LCS: the longest common subsequence of two strings. */
 
 import { isString } from "../../rows.ts";
+import type { Steps } from "../../steps.ts";
 import { readAll } from "../access.ts";
 import type { Args } from "../../protocol/args.ts";
 import type { RedisCommand, Session } from "../command.ts";
@@ -67,8 +68,8 @@ function parseOptions(args: Args): { flags: Set<string>; lengthMin: number } {
   return { flags, lengthMin };
 }
 
-function lcs(session: Session, args: Args): Reply {
-  const [a = EMPTY, b = EMPTY] = readAll(session, args.slice(1, 3)).map((row, i) => {
+function* lcs(session: Session, args: Args): Steps<Reply> {
+  const [a = EMPTY, b = EMPTY] = (yield* readAll(session, args.slice(1, 3))).map((row, i) => {
     if (row === undefined || isString(row.type)) return row && stringIn(session, args[1 + i]!, row);
     throw new CommandError("ERR The specified keys must contain string values");
   });

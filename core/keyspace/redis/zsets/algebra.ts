@@ -2,7 +2,7 @@
 
 import { type Row, RowType } from "../../rows.ts";
 import type { Steps } from "../../steps.ts";
-import { readAll } from "../access.ts";
+import { mapKeys, readAll } from "../access.ts";
 import type { Args } from "../../protocol/args.ts";
 import type { RedisCommand, Session } from "../command.ts";
 import { KeyRole, keysAt } from "../key_specs.ts";
@@ -62,14 +62,20 @@ function inputOf(session: Session, key: string, row: Row | undefined): Input {
  * Parses the keys and the allowed options of ZUNION or a relative, and opens the keys. `countAt` is the position of
  * their number.
  */
-function parseRequest(session: Session, args: Args, countAt: number, allowed: readonly string[]): Request {
+function* parseRequest(
+  session: Session,
+  args: Args,
+  countAt: number,
+  allowed: readonly string[],
+): Steps<Request> {
   const count = parseInteger(args[countAt]!);
   if (count < 1) {
     throw new CommandError(`ERR at least 1 input key is needed for '${args[0]!.toLowerCase()}' command`);
   }
   if (countAt + count >= args.length) throw syntaxError();
   const keys = args.slice(countAt + 1, countAt + 1 + count);
-  const inputs = readAll(session, keys).map((row, i) => inputOf(session, keys[i]!, row));
+  const rows = yield* readAll(session, keys);
+  const inputs = yield* mapKeys(session, keys, (key, i) => inputOf(session, key, rows[i]));
   const request: Request = {
     inputs,
     aggregate: AGGREGATES.get("sum")!,
@@ -124,7 +130,7 @@ function expectUnion(session: Session, inputs: readonly Input[]): void {
 }
 
 function* zintercard(session: Session, args: Args): Steps<Reply> {
-  const request = parseRequest(session, args, 1, ["limit"]);
+  const request = yield* parseRequest(session, args, 1, ["limit"]);
   return (yield* intersection(session, ...planOf(intersection, request), request.limit || Infinity)).length;
 }
 
@@ -133,7 +139,7 @@ function* zintercard(session: Session, args: Args): Steps<Reply> {
  */
 function commandsOf(name: string, operation: Operation, options: readonly string[]): RedisCommand[] {
   function* read(session: Session, args: Args): Steps<Reply> {
-    const request = parseRequest(session, args, 1, [...options, "withscores"]);
+    const request = yield* parseRequest(session, args, 1, [...options, "withscores"]);
     const members = yield* operation(session, ...planOf(operation, request));
     const scored = (index: number) => ({ name: members.nameAt(index), score: members.scoreAt(index) });
     return yield* membersReply(
@@ -144,7 +150,7 @@ function commandsOf(name: string, operation: Operation, options: readonly string
   }
   function* store(session: Session, args: Args): Steps<Reply> {
     session.rows.read(session.db, args[1]!);
-    const request = parseRequest(session, args, 2, options);
+    const request = yield* parseRequest(session, args, 2, options);
     if (operation === union) expectUnion(session, request.inputs);
     const members = yield* operation(session, ...planOf(operation, request));
     return yield* storeSortedSet(session, args[1]!, members, `${name}store`);
