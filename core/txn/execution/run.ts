@@ -23,7 +23,7 @@ import { mayBeLarge, type RunMode } from "./run_mode.ts";
 import { Redirect, RunPlacement } from "./run_placement.ts";
 import { type Attempted, refused } from "./run_results.ts";
 import { type RunHooks, RunRows } from "./run_rows.ts";
-import { isHopeless, RECORD_BYTES_MAX, RECORD_ROWS_MAX, recordOverflow } from "./run_size.ts";
+import { isHopeless, RECORD_ROWS_MAX, recordOverflow } from "./run_size.ts";
 import type { SlotParts } from "../slot.ts";
 import { OVERTAKEN, UndeclaredWrites } from "./undeclared_writes.ts";
 import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";
@@ -166,7 +166,7 @@ export class Run implements RunHooks {
   #mayBeStaged(rows: number, bytes: number): boolean {
     const { usesOtherSlots, scanned } = this.rows;
     return this.batch.kind === "write" && this.#mayGoOn() && !usesOtherSlots && scanned === undefined &&
-      this.messages.publishedBytes <= RECORD_BYTES_MAX && isStageable(this.parts.config, rows, bytes);
+      isStageable(this.parts.config, rows, bytes + this.messages.publishedBytes);
   }
 
   get age(): number {
@@ -594,7 +594,7 @@ export class Run implements RunHooks {
       spent: () => this.#fuel.spent,
       publish: (channel, message, isSharded) => {
         checkChannel(this, channel);
-        this.spend(2 + (message.length >> 8));
+        this.spend(2 + (message.length >> 8), message.length);
         this.messages.publish({ channel, payload: message, isSharded: isSharded === true });
         this.checkSize();
         return subscribers().count(channel, isSharded === true, (fuel) => this.spend(fuel));

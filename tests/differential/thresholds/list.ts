@@ -282,7 +282,7 @@ export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, n
     publishedBytes: {
       PUBLISHED_MESSAGE_BYTES: sendBuffer.MESSAGE_BYTES, // They fill a message to the front end.
       LOGGED_BYTES_MAX: loggedMessages.LOGGED_BYTES_MAX, // A large unit's commit record leaves some out.
-      PUBLISHED_RECORD_BYTES_MAX: runSize.RECORD_BYTES_MAX, // The unit goes to a worker.
+      PUBLISHED_RECORD_BYTES_MAX: runSize.RECORD_BYTES_MAX, // The unit is staged.
       HISTORY_BYTES_MAX: messageHistory.BYTES_MAX, // The first are forgotten.
     },
   },

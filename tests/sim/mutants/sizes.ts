@@ -19,6 +19,20 @@ export const SIZE_MUTANTS: readonly Mutant[] = [
       "a reply of 64 MB costs ten times as much as one of 32 MB",
     ],
     [
+      "the copy of a long element gets no longer step",
+      "execution/run.ts",
+      "      this.#fuel.allowLongCopy();\n",
+      "",
+      "an HGET of 12 MB costs twenty times as much as one of 6 MB",
+    ],
+    [
+      "all steps after a long copy may be long",
+      "execution/run_fuel.ts",
+      "    this.#stepFuelMax = this.#usualStepFuelMax;\n",
+      "",
+      "a script with a long argument stalls other clients again and again",
+    ],
+    [
       "the pages of a stopped run count as scratch pages",
       "execution/run_size.ts",
       "const fits = !isHopeless(overlay, publishedBytes) &&",

@@ -11,7 +11,11 @@ import {
   UNIT_FUEL_MAX,
 } from "../../../core/txn/execution/run_fuel.ts";
 import { SLICED_KEYS_MAX } from "../../../core/txn/execution/run_misses.ts";
-import { OVERLAY_BYTES_MAX, RECORD_ROWS_MAX } from "../../../core/txn/execution/run_size.ts";
+import {
+  OVERLAY_BYTES_MAX,
+  RECORD_BYTES_MAX,
+  RECORD_ROWS_MAX,
+} from "../../../core/txn/execution/run_size.ts";
 import { Turns } from "../../../core/txn/execution/slices.ts";
 import { SlicedRun } from "../../../core/txn/execution/sliced_run.ts";
 import { FinishedRun } from "../../../core/txn/staged/finished_run.ts";
@@ -222,6 +226,24 @@ Deno.test("going on: DUMP and RESTORE of a large collection need no worker", asy
   assertEquals(await w.run(w.connect().send("", { calls: [["restore", "copy", "0", payload]] })), "OK");
   assertEquals(w.counts.workers, 0);
   assert(await w.call("lrange copy 0 -1") === elements.join(" "));
+});
+
+Deno.test("going on: a unit that publishes more than a record holds is staged without a worker", async () => {
+  using w = await countingWorld();
+  const listener = w.connect();
+  await w.run(listener.subscribe("channel", "news"));
+  const publish = (length: number) => ["publish", "news", "x".repeat(length)];
+  assertEquals(await w.run(w.connect().send("", { calls: [publish(2 * RECORD_BYTES_MAX)] })), "1");
+  const calls = [publish(RECORD_BYTES_MAX), ["incr", "sent"], publish(1), publish(RECORD_BYTES_MAX)];
+  assertEquals(await w.run(w.connect().send("", { calls, multi: true })), "1; 1; 1; 1");
+  await w.stage.until("all have arrived", () => listener.messages.length >= 4);
+  assertEquals(listener.messages.map(({ length }) => length - "news ".length), [
+    2 * RECORD_BYTES_MAX,
+    RECORD_BYTES_MAX,
+    1,
+    RECORD_BYTES_MAX,
+  ]);
+  assertEquals([w.counts, await w.call("get sent")], [{ workers: 0, staged: 2 }, "1"]);
 });
 
 Deno.test("going on: a ZADD of very many members needs no worker", async () => {
