@@ -42,7 +42,7 @@ function duplicate(session: Session, row: Row, from: string, to: string, toDb: n
   const write = (name: string, page?: Value) => session.rows.writePage(toDb, to, name, page, true);
   const { type, expiresAtMs } = row;
   const copied = type === RowType.String ? row.value : andThen(
-    new StoredCollection(session, from, type, row).checkRoomFor(0, Infinity, true),
+    new StoredCollection(session, from, type, row).checkRoomFor(0, Infinity, 0, true),
     () => copyCollection(row.value, new KeyPages(session, from), write),
   );
   return andThen(copied, (value: Uint8Array) => {

@@ -110,7 +110,7 @@ function* spop(session: Session, args: Args): Steps<Reply> {
   const count = args.length === 3 ? parseCount(args[2]!) : 1;
   const set = open(session, args[1]!);
   const takesAll = count >= set.size;
-  if (takesAll) yield* set.checkRoom() ?? [];
+  yield* set.checkRoom(Math.max(0, set.size - count)) ?? [];
   const names = yield* (takesAll ? set.names() : set.takeAll(distinctRanks(session, set.size, count)));
   if (takesAll) set.clear();
   if (set.hasManyPages) yield* set.writePages();

@@ -10,17 +10,24 @@ import { STUB_BYTES, stubIn } from "./stub.ts";
 /** Returns the size of the row of the page with this name, or 0 if it has none. */
 export type PageSizes = (name: string) => number;
 
-/** The entries of one collection's trees, measured. Ranges of ranks are half-open. */
+/** The entries with ranks from `from` to before `to`, without up to `omitted` of them, which may be any. */
+export interface HeldRange {
+  readonly from: number;
+  readonly to: number;
+  readonly omitted: number;
+}
+
+/** The entries of one collection's trees, measured. */
 export class StoredBytes {
   constructor(private readonly pages: Pages, private readonly sizes: PageSizes) {}
 
-  /** Guesses the bytes of a range from the leaf in its middle. It costs O(log n). */
-  guess(root: AnyPage, from: number, to: number): number {
+  /** Guesses the result of {@link least} from the leaf in its middle. It costs O(log n). */
+  guess(root: AnyPage, { from, to, omitted }: HeldRange): number {
     let rank = Math.floor((from + to) / 2);
     for (let page = root; page.height > 0;) {
       const index = page.indexOfRank(rank);
       const child = page.childAt(index);
-      if (child.height === 0) return (to - from) * this.#bytesOf(child) / child.count;
+      if (child.height === 0) return ((to - from) / child.count - omitted) * this.#bytesOf(child);
       rank -= page.rankAt(index);
       page = this.pages.peek(child);
     }
@@ -28,21 +35,36 @@ export class StoredBytes {
   }
 
   /**
-   * Returns a lower bound on the bytes of a range: those of the leaves that lie wholly in it. It stops once it has
-   * found more than `enoughBytes`.
+   * Returns a lower bound on the bytes of a range: those of the leaves that lie wholly in it, less the largest of them
+   * for each omitted entry. It stops once it has found more than `enoughBytes`.
    */
-  *least(page: AnyPage, from: number, to: number, enoughBytes: number): Steps<number> {
+  *least(root: AnyPage, { from, to, omitted }: HeldRange, enoughBytes: number): Steps<number> {
     let bytes = 0;
-    for (let index = 0; page.height > 0 && index < page.length && bytes <= enoughBytes; index++) {
+    let largest = 0;
+    for (const leaves of this.#leavesWithin(root, from, to)) {
+      for (const leaf of leaves) {
+        const leafBytes = this.#bytesOf(leaf);
+        bytes += leafBytes;
+        largest = Math.max(largest, leafBytes);
+        if (bytes - omitted * largest > enoughBytes) return bytes - omitted * largest;
+      }
+      yield;
+    }
+    return Math.max(0, bytes - omitted * largest);
+  }
+
+  /** Yields, for each inner page, those of its children that are leaves and lie wholly in the range. */
+  *#leavesWithin(page: AnyPage, from: number, to: number): Generator<Child[]> {
+    const leaves: Child[] = [];
+    for (let index = 0; page.height > 0 && index < page.length; index++) {
       const child = page.childAt(index);
       const start = page.rankAt(index);
       const end = start + child.count;
-      if (child.height === 0 && start >= from && end <= to) bytes += this.#bytesOf(child);
+      if (child.height === 0 && start >= from && end <= to) leaves.push(child);
       if (child.height === 0 || end <= from || start >= to) continue;
-      bytes += yield* this.least(this.pages.peek(child), from - start, to - start, enoughBytes - bytes);
-      yield;
+      yield* this.#leavesWithin(this.pages.peek(child), from - start, to - start);
     }
-    return bytes;
+    yield leaves;
   }
 
   #bytesOf({ number }: Child): number {

@@ -98,6 +98,15 @@ export const SIZE_MUTANTS: readonly Mutant[] = [
       "a failed unit's pages leak",
     ],
   ]),
+  ...mutantsOf("core/keyspace", { test: "tests/unit/memory/refused_at_once_test.ts" }, [
+    [
+      "a difference is measured with the members that it lacks",
+      "tree/stored_bytes.ts",
+      "largest = Math.max(largest, leafBytes);",
+      "",
+      "a command that fits gets -OOM",
+    ],
+  ]),
   ...mutantsOf("core/keyspace", { test: "tests/unit/keyspace/pauses_test.ts" }, [
     [
       "a command on many keys or members takes one step",

@@ -38,6 +38,7 @@ for (const msn of [1, 13]) {
     await w.send("zadd", "zset", ...ELEMENTS.flatMap((element, i) => [`${i}`, element]));
     for (const element of ELEMENTS) await w.send("xadd", "stream", "*", "field", element);
     await w.send("set", "string", ELEMENTS.join(""));
+    await w.send("sadd", "few", ...ELEMENTS.slice(0, 3));
     const commands = [
       "get string",
       ...[
@@ -53,11 +54,16 @@ for (const msn of [1, 13]) {
       ...[`spop set ${COUNT}`, `zpopmin zset ${COUNT}`, `zmpop 1 zset max count ${COUNT}`],
       ...[`srandmember set ${COUNT}`, `hrandfield hash ${COUNT}`, `zrandmember zset ${COUNT}`],
       ...["sdiffstore new set absent", "sinter set", "zinterstore new 1 zset", "bitop not new string"],
+      ...["sdiffstore new set few", "zdiffstore new 2 zset few", `spop set ${COUNT - 3}`],
+      ...[`srandmember set ${COUNT - 3}`, `hrandfield hash ${COUNT - 3}`, `zrandmember zset ${COUNT - 3}`],
     ];
     for (const command of commands) {
       Object.assign(w.counts, { pages: 0, workers: 0 });
       assertMatch(await w.call(command), /^OOM .* more than the 2 MiB that one may take/, command);
       assert(w.counts.pages < COUNT / 4 && w.counts.workers === 0, `${command}: ${JSON.stringify(w.counts)}`);
+    }
+    for (const sample of ["srandmember set", "hrandfield hash", "zrandmember zset", "spop set"]) {
+      assertEquals((await w.call(`${sample} ${COUNT >> 1}`)).split(" ").length, COUNT >> 1, sample);
     }
     assertEquals(await w.call("exists new; llen list"), `0; ${COUNT}`);
   });
@@ -100,4 +106,14 @@ Deno.test("refused at once: no command whose input fits, although a guess says o
     ...Array(100).fill("short"),
   );
   assertEquals(await w.call("copy uneven new"), "1");
+});
+
+Deno.test("refused at once: no difference that fits because it lacks the longest members", async () => {
+  using w = await limitedWorld(1);
+  const long = Array.from({ length: 4 }, (_, i) => `${i}`.padEnd(BYTES_MAX / 8, "y"));
+  const fitting = Math.floor(0.8 * BYTES_MAX / ELEMENT_BYTES);
+  await w.send("sadd", "set", ...ELEMENTS.slice(0, fitting), ...long);
+  await w.send("sadd", "long", ...long);
+  assertMatch(await w.call("sunionstore new set"), /^OOM/);
+  assertEquals(await w.call("sdiffstore new set long"), `${fitting}`);
 });

@@ -13,8 +13,8 @@ import { compareByHash, MemberList } from "../../tree/member_list.ts";
 export interface Operand {
   readonly size: number;
   cursor(): LeafCursor;
-  /** As `StoredCollection.checkRoomFor`, for a command that holds all members. */
-  checkRoom(): Steps<void> | undefined;
+  /** As `StoredCollection.checkRoomFor`, for a command that holds all members but any `omitted` of them. */
+  checkRoom(omitted?: number): Steps<void> | undefined;
   /** Returns the member's score, which is 1 in a plain set, or undefined if the member is absent. */
   scoreOf(name: string): number | undefined;
 }
@@ -118,8 +118,7 @@ export function* difference(
   const first = operands[0]!;
   if (first.size === 0) return result;
   const isMerged = ({ size }: Operand) => size < PROBED_FACTOR * first.size;
-  // Otherwise the size of the result is known only at the end.
-  if (operands.every((operand, i) => i === 0 || operand.size === 0)) yield* first.checkRoom() ?? [];
+  yield* first.checkRoom(operands.slice(1).reduce((sum, { size }) => sum + size, 0)) ?? [];
   expectToRead(context, operands.filter(isMerged));
   const probed = operands.filter((operand) => !isMerged(operand));
   const walked = yield* inHashOrder(context, first.cursor());

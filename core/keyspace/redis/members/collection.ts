@@ -65,9 +65,9 @@ export class MemberMap extends Members {
     session.spend(2 + (name.length >> 8));
   }
 
-  /** As `StoredCollection.checkRoomFor`, for a command that holds all members. */
-  checkRoom(): Steps<void> | undefined {
-    return this.stored.checkRoomFor();
+  /** As `StoredCollection.checkRoomFor`, for a command that holds all members but any `omitted` of them. */
+  checkRoom(omitted = 0): Steps<void> | undefined {
+    return this.stored.checkRoomFor(0, Infinity, omitted);
   }
 
   /** As `StoredCollection.hasManyPages`. */

@@ -11,8 +11,8 @@ import { spendOnRepeat } from "./repeats.ts";
 export interface Ranked<M> {
   readonly size: number;
   at(rank: number): M;
-  /** As `StoredCollection.checkRoomFor`, for a command that holds all members. */
-  checkRoom(): Steps<void> | undefined;
+  /** As `StoredCollection.checkRoomFor`, for a command that holds all members but any `omitted` of them. */
+  checkRoom(omitted: number): Steps<void> | undefined;
 }
 
 /**
@@ -86,7 +86,7 @@ export function* randomMembers<M extends { readonly name: string }>(
   const { count, withValues } = parseArguments(args, values?.option);
   const collection = open();
   if (collection === undefined) return [];
-  if (count >= collection.size) yield* collection.checkRoom() ?? [];
+  yield* collection.checkRoom(Math.max(0, collection.size - count)) ?? [];
   const drawn = new Map<number, M>();
   const members = yield* collected(
     drawRanks(session, collection.size, count).values().map((rank) => {

@@ -25,7 +25,7 @@ function pop(set: SortedSet, end: End, count: number): Scored[] | Steps<Scored[]
   const members = set.range(from, from + length, end === "max");
   const taken = length < BULK_MIN
     ? [...members]
-    : andThen(set.checkRoom(from, from + length), () => collected(members));
+    : andThen(set.checkRoomForRange(from, from + length), () => collected(members));
   return andThen(taken, (popped: Scored[]) => {
     const saved = andThen(set.removeRange(from, from + length), () => set.save(`zpop${end}`));
     return andThen(saved, () => popped);
