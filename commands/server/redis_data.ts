@@ -10,7 +10,8 @@ import {
 } from "../../core/host/server/append_log.ts";
 import { checkUnloadedFiles } from "../../core/host/server/data_files.ts";
 import { isDumpTombstone } from "../../core/host/redis/dump_tombstone.ts";
-import { bytesAt, type KnownFiles, type RedisFile, singleFile } from "../../core/host/server/known_files.ts";
+import { bytesAt } from "../../core/host/server/file_stats.ts";
+import { type KnownFiles, type RedisFile, singleFile } from "../../core/host/server/known_files.ts";
 import { pathOf } from "../../core/host/server/plan.ts";
 import type { ServerContext } from "./context.ts";
 import { ifExists } from "../../core/host/if_exists.ts";

@@ -4,7 +4,8 @@
  */
 
 import { basename, dirname } from "node:path";
-import { filesOf, type RedisFile, singleFile } from "./known_files.ts";
+import { filesOf } from "./file_stats.ts";
+import { type RedisFile, singleFile } from "./known_files.ts";
 import { pathOf, type Plan } from "./plan.ts";
 import { ifExists } from "../if_exists.ts";
 import { keptPathOf } from "../redis/kept_files.ts";

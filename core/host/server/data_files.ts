@@ -3,7 +3,8 @@
 import { resolve } from "node:path";
 import { filesInLogDirectory, isTombstone, presentLog } from "./append_log.ts";
 import { isDumpTombstone } from "../redis/dump_tombstone.ts";
-import { bytesAt, filesOf, type KnownFiles, type RedisFile, singleFile, statsOf } from "./known_files.ts";
+import { bytesAt, filesOf, statsOf } from "./file_stats.ts";
+import { type KnownFiles, type RedisFile, singleFile } from "./known_files.ts";
 import { pathOf, type Plan } from "./plan.ts";
 import { KvError } from "../../platform/errors.ts";
 

@@ -1,6 +1,7 @@
 /** A store's record of the files of Redis that it has loaded or written. It knows them by their content. */
 
 import { basename } from "node:path";
+import { statsOf } from "./file_stats.ts";
 import { bytesFromText } from "../../platform/bytes.ts";
 import { systemDisk } from "../../platform/disk.ts";
 import { quietly } from "../../platform/errors.ts";
@@ -136,20 +137,4 @@ async function digestOf(paths: readonly string[]): Promise<string> {
     for await (const chunk of (await Deno.open(path)).readable) hash.update(chunk);
   }
   return hash.digest("hex");
-}
-
-/** The size of a file, or of the files in a directory. */
-export function bytesAt(path: string): number {
-  return statsOf(path).reduce((sum, { size }) => sum + size, 0);
-}
-
-/** Returns the `stat` results of a file, or of the files in a directory. */
-export function statsOf(path: string): Deno.FileInfo[] {
-  const stats = [path, ...filesOf(path)].map((each) => quietly(() => Deno.statSync(each)));
-  return stats.filter((each): each is Deno.FileInfo => each?.isFile === true);
-}
-
-export function filesOf(directory: string): string[] {
-  const entries = quietly(() => [...Deno.readDirSync(directory)]) ?? [];
-  return entries.map(({ name }) => `${directory}/${name}`).sort();
 }

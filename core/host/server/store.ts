@@ -6,7 +6,8 @@
 import { existsSync } from "@std/fs";
 import { basename, resolve } from "node:path";
 import type { Directive } from "../conf/syntax.ts";
-import { bytesAt, filesOf, KnownFiles } from "./known_files.ts";
+import { bytesAt, filesOf } from "./file_stats.ts";
+import { KnownFiles } from "./known_files.ts";
 import { ifExists } from "../if_exists.ts";
 import { type Conf, DEFAULTS } from "../../frontend/config/parameters.ts";
 import { KvError, quietly } from "../../platform/errors.ts";
