@@ -1,21 +1,19 @@
-/** Keeps the files of Redis in `dir` from going stale beside a server: saves the RDB file, and retires the log. */
+/** The files of Redis in `dir`, from the start of a server to its stop: what it loads, and when it saves the RDB file. */
 
 import { basename } from "node:path";
 import type { ServerContext } from "./context.ts";
 import { findRedisFiles, loadRedisData } from "./redis_data.ts";
+import { RedisLog } from "./redis_log.ts";
 import type { Client } from "../../core/client/api.ts";
 import type { LoadProgress } from "../../core/frontend/loading/accounts.ts";
 import { DEFAULT_POINTS, SavePoints } from "../../core/frontend/saving/save_points.ts";
 import type { Server } from "../../core/frontend/session.ts";
 import { KEPT_SUFFIX } from "../../core/host/redis/kept_files.ts";
 import { OwnDumpFile } from "../../core/host/redis/snapshots.ts";
-import { leaveTombstone, presentLog, retireLog, tombstoneOf } from "../../core/host/server/append_log.ts";
-import { statsOf } from "../../core/host/server/file_stats.ts";
 import { KnownFiles, type RedisFile } from "../../core/host/server/known_files.ts";
 import { pathOf } from "../../core/host/server/plan.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
-import { KvError, messageOf, quietly } from "../../core/platform/errors.ts";
-import type { Cancel } from "../../core/platform/ports.ts";
+import { messageOf } from "../../core/platform/errors.ts";
 import type { ServerParts } from "../../core/server/parts.ts";
 import type { PendingFile } from "../../core/server/server.ts";
 
@@ -24,12 +22,10 @@ const KEPT_RESERVES = 1.5;
 
 export class RedisFiles {
   readonly dumpFile: OwnDumpFile | undefined;
+  readonly log: RedisLog;
   readonly progress: LoadProgress = { totalBytes: 0, share: 0 };
   /** It is defined once the server serves clients. */
   savePoints: SavePoints | undefined;
-  readonly #failed = Promise.withResolvers<never>();
-  /** A promise that rejects if the server must end, because the log cannot be moved aside when a following ends. */
-  readonly failed = this.#failed.promise;
   readonly #known: KnownFiles;
   #isTaken = false;
   /** The files that the store must record before it has data. */
@@ -38,13 +34,11 @@ export class RedisFiles {
   #equalsDump = false;
   /** The node's changed rows when it had the data of the RDB file, if it has had them since this start. */
   #savedRows: number | undefined;
-  /** Ends the wait for the end of a following. */
-  #stopWaiting: Cancel | undefined;
 
   /** @param connect opens a client with the server's own rights */
   constructor(private readonly plan: ServerContext, connect: () => Promise<Client>) {
-    this.failed.catch(() => {});
     const known = this.#known = new KnownFiles(plan.directory);
+    this.log = new RedisLog(plan, known);
     const path = pathOf(plan, "dbfilename");
     this.dumpFile = path === undefined ? undefined : new OwnDumpFile(path, {
       connect,
@@ -80,32 +74,14 @@ export class RedisFiles {
     const { parameters } = this.plan;
     if (this.#equalsDump) this.#savedRows = node.changedRows;
     if (this.#known.hasOrigin) parameters.assume({ save: DEFAULT_POINTS });
-    const knownStamp = await this.#stampOfKnownLog();
-    if (node.ring?.following === undefined) await this.#retireLog(knownStamp);
-    else this.#retireLogAfterFollowing(node, knownStamp);
+    await this.log.retire(node);
     // This comes last, since it replaces the stamps by which the previous release knows its files.
     await this.#known.keepRecognized();
   }
 
-  /** The log may be that of the followed Redis, which still writes it. */
-  #retireLogAfterFollowing(node: ServerParts["node"], knownStamp: string | undefined): void {
-    // The listener runs in the turn in which the node begins to take writes, so none comes before the move, or after a
-    // failed one.
-    this.#stopWaiting = node.ownership.onRing(({ following }) => {
-      if (following !== undefined) return;
-      this.#stopWaiting?.();
-      try {
-        void this.#retireLog(knownStamp);
-      } catch (error) {
-        void node.endWrites();
-        this.#failed.reject(error);
-      }
-    });
-  }
-
   /** Begins no further change of the files, unless `savePoints` is asked for the save at a stop. */
   stop(): void {
-    this.#stopWaiting?.();
+    this.log.stop();
     this.savePoints?.stop();
   }
 
@@ -130,50 +106,6 @@ export class RedisFiles {
     this.savePoints = new SavePoints(frontEnd, this.#savedRows);
   }
 
-  /** Returns the stamp of the present log, if the store knows its content. */
-  async #stampOfKnownLog(): Promise<string | undefined> {
-    const log = quietly(() => presentLog(this.plan));
-    if (log === undefined) return undefined;
-    const stamp = stampOf(log);
-    return await this.#known.recognizes(log) ? stamp : undefined;
-  }
-
-  /**
-   * Moves the log aside if it still has this stamp. That is done when the call returns, and it throws instead of
-   * rejecting. The promise resolves when the store has forgotten the log.
-   *
-   * @throws KvError `refused`
-   */
-  #retireLog(knownStamp: string | undefined): Promise<void> {
-    const { plan, plan: { io } } = this;
-    const log = quietly(() => presentLog(plan));
-    if (log === undefined) this.#blockEmptyStart();
-    if (log === undefined || stampOf(log) !== knownStamp) return Promise.resolve();
-    try {
-      io.err(`Redis' append-only log will lack kv's writes, so it is kept as ${retireLog(plan, log)}`);
-    } catch (cause) {
-      const message = `kv cannot move Redis' append-only log ${log.path} aside: ${messageOf(cause)}. ` +
-        "Redis would start on it without kv's writes. Remove the cause, or move the log away, and start kv again";
-      throw new KvError("refused", message, {}, { cause });
-    }
-    // If this fails, a copy of the log that is put back is moved aside too.
-    return this.#known.forget(log.path).catch(() => {});
-  }
-
-  /** Leaves a tombstone where there is no log. Redis would pass over the RDB file, start empty, and then overwrite it. */
-  #blockEmptyStart(): void {
-    const { plan, plan: { conf, io, parameters } } = this;
-    const hasFiles = this.#known.hasOrigin || parameters.get("save").length > 0;
-    try {
-      if (conf.appendonly === "yes" && hasFiles && tombstoneOf(plan) === undefined) leaveTombstone(plan);
-    } catch (error) {
-      // A server must start with a full disk too. A Redis could not write there either, and the next start tries again.
-      io.err(
-        `warning: do not start Redis with appendonly yes, since it would start empty: ${messageOf(error)}`,
-      );
-    }
-  }
-
   /**
    * Release 0.9 has not recorded whether a store began with a file of Redis. It did, unless its only file is a dump of
    * SAVE that has replaced none.
@@ -187,9 +119,4 @@ export class RedisFiles {
     // A server must start with a full disk too.
     if (origin !== undefined) await this.#known.noteOrigin(origin).catch(() => {});
   }
-}
-
-/** Returns the names, sizes and times of a log's files, which change whenever Redis writes to it. */
-function stampOf({ parts }: RedisFile): string {
-  return JSON.stringify(parts.map((part) => [part, statsOf(part).map(({ size, mtime }) => [size, mtime])]));
 }

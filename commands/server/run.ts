@@ -110,7 +110,7 @@ export async function runServer(context: Context): Promise<number> {
     return server.failed;
   });
   try {
-    const wish = await Promise.race([ended, serving, files.failed]);
+    const wish = await Promise.race([ended, serving, files.log.failed]);
     const { savePoints } = files;
     // Its peers go on taking writes, so a machine can have no better file than that of SHUTDOWN SAVE.
     const hasLastSave = !machine.isAlone && wish === "saved";
