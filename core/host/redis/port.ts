@@ -5,6 +5,7 @@ import type { PortRange } from "../../frontend/topology/former_ports.ts";
 import { followLogLevel } from "./log_level.ts";
 import { fitMaxClients } from "./max_clients.ts";
 import { shardAddresses } from "./shard_ports.ts";
+import { type LocalNodes, withShortcut } from "./shortcut.ts";
 import { temporarySnapshot } from "./snapshots.ts";
 import type { Source } from "../monitor/sources.ts";
 import { mayBePlain, transitionOf } from "../transition.ts";
@@ -45,11 +46,9 @@ import {
   startLoading,
 } from "../../frontend/start.ts";
 import { clientTransport } from "../../rpc/client.ts";
-import { presentToken, type Token } from "../../rpc/options.ts";
-import { databases } from "../../rpc/messages.ts";
+import type { Token } from "../../rpc/options.ts";
 import { redisBacklog } from "../../rpc/listening.ts";
 import { onTrial } from "../../rpc/port_trial.ts";
-import { redis } from "../../rpc/server_messages.ts";
 import { KEEPALIVE_MS, type SocketOptions, tcpSockets } from "../../rpc/sockets.ts";
 import type { ServerTransport } from "../../rpc/transport.ts";
 import { looking } from "../../platform/assert.ts";
@@ -63,9 +62,6 @@ const PORTS_TRIED_MAX = 1000;
  * faster start shows no `-LOADING`.
  */
 const QUICK_START_MS = 1000;
-
-/** The transports of the nodes that run in this process, by their addresses in the ring. */
-type LocalNodes = ReadonlyMap<Address, ServerTransport>;
 
 export interface PortOptions {
   readonly address: Address;
@@ -505,34 +501,4 @@ function aboutProcess(ofServer: ProcessFacts["about"]): Record<string, string> {
   // A reply is a binary string, and a path may have a line break.
   const shown = (text: string) => binaryFromText(text.replaceAll(/[\r\n]/g, " "));
   return Object.fromEntries(Object.entries(fields).map(([name, text]) => [name, shown(text)]));
-}
-
-/**
- * The RPC methods that bypass the network if their node is in this process. INFO, DBSIZE, SCAN, FT.SEARCH and their
- * relatives call them.
- */
-const LOCAL_CALLS = [
-  databases.scan,
-  databases.sizes,
-  databases.usage,
-  databases.indexes,
-  databases.search,
-  databases.cursor,
-]
-  .map(({ path }) => path);
-
-/** Wraps a transport so that commands for a node of this process need no socket and no encoding. */
-function withShortcut(transport: Transport, local: LocalNodes, token: Token): Transport {
-  return {
-    ...transport,
-    call(to, method, request, timeoutMs) {
-      const node = LOCAL_CALLS.includes(method.path) ? local.get(to) : undefined;
-      return node?.localCall(method, request, timeoutMs, presentToken(token)) ??
-        transport.call(to, method, request, timeoutMs);
-    },
-    stream(to, method, replies) {
-      const node = method.path === redis.run.path ? local.get(to) : undefined;
-      return node?.localStream(method, replies, presentToken(token)) ?? transport.stream(to, method, replies);
-    },
-  };
 }
