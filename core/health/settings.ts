@@ -27,7 +27,7 @@ export function processesOf(servers: readonly ServerStatus[]): ServerStatus[] {
 
 /**
  * A warning for each setting that must be the same on all servers, and is not. That is no problem for the verdict,
- * because it happens while the servers restart one by one to change the setting.
+ * because it happens while the servers restart one by one to change the setting, or to upgrade.
  */
 export function differentSettings({ servers }: ClusterView): string[] {
   const reported = processesOf(servers).flatMap(({ address, reply }) =>
@@ -37,7 +37,7 @@ export function differentSettings({ servers }: ClusterView): string[] {
     ([name, byValue]) => {
       const values = [...byValue].map(([value, addresses]) => `${value} at ${addresses.join(" and ")}`);
       return `Warning: the setting ${name} differs between the servers: ${values.join("; ")}. ` +
-        "Give all the same value, and see kv config.";
+        "Give all the same value, unless an unfinished upgrade has changed the default. See kv config.";
     },
   );
 }

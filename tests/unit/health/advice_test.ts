@@ -138,6 +138,7 @@ Deno.test("status: settings that must match and differ get a warning, and a serv
     warnings().join(),
     /stragglers differs between the servers: stay at a:1 and b:1; step-aside at s:1/,
   );
+  assertMatch(warnings().join(), /same value, unless an unfinished upgrade has changed the default/);
   assertEquals(health(told).state, "healthy");
 });
 
