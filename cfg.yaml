@@ -261,7 +261,7 @@
 # From 1 to 256KiB. For nodes.
 #pieceBytes: 256KiB
 
-# A Redis command that changes more keys and pages than this, or does as much work, runs in a worker
+# A Redis command that changes more keys and pages than this, or does as much work, counts as large,
 # and is logged in parts. A low value lets small commands take the paths of large ones.
 # Integer from 0 to 16384. For nodes.
 #largeRows: 16384

@@ -391,7 +391,7 @@ export const SETTINGS = {
   largeRows: integer({
     ...testing,
     about:
-      "A Redis command that changes more keys and pages than this, or does as much work, runs in a worker and is " +
+      "A Redis command that changes more keys and pages than this, or does as much work, counts as large, and is " +
       "logged in parts. A low value lets small commands take the paths of large ones.",
   }, { default: 16_384, min: 0, max: 16_384 }),
 } as const;
