@@ -76,7 +76,7 @@ export const STORED_TYPE_NAMES = TYPE_NAMES.map((name, type) =>
   type === RowType.PagedString ? LONG_STRING : name
 );
 
-/** Whether the type is one that Redis has from a module. Servers and tools of kv 0.6 know none of them. */
+/** Whether the type is one that Redis has from a module. */
 export function isModuleType(type: RowType): boolean {
   return type > RowType.PagedString;
 }
