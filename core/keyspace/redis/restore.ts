@@ -34,8 +34,10 @@ import { requireGroup } from "./streams/group.ts";
 import { Stream } from "./streams/stream.ts";
 import type { ModuleRecord } from "../modules/module_type.ts";
 
-/** The bytes that are read for 1 of fuel: of a long or compressed string, and of anything else. */
-const BYTES_PER_FUEL = { string: 256, decoded: 32 };
+/** The bytes that are read for 1 of fuel: of a long or compressed string, of any part of a stream, and of the rest. */
+const BYTES_PER_FUEL = { string: 256, stream: 12, other: 32 };
+/** The bytes of decoded items that become arguments for 1 of fuel. */
+const COPIED_BYTES_PER_FUEL = 1024;
 
 function parseOptions(
   args: Args,
@@ -81,14 +83,18 @@ function* moduleCalls(session: Session, key: string, input: Input): Steps<Args[]
  * Returns an input that spends fuel on what is read from it. Not every loop of a decoder pauses, and a compressed string
  * may be far longer than the payload.
  */
-function meteredInput(session: Session, content: Uint8Array): Input {
-  const spendOnString = (bytes: number) => session.spend(bytes / BYTES_PER_FUEL.string, bytes);
+function meteredInput(session: Session, content: Uint8Array, isStream: boolean): Input {
+  const spend = (bytes: number, isString: boolean) => {
+    // A string of a stream is a node, which is decoded without a pause.
+    if (isStream) session.spend(bytes / BYTES_PER_FUEL.stream);
+    else if (isString) session.spend(bytes / BYTES_PER_FUEL.string, bytes);
+    else session.spend(bytes / BYTES_PER_FUEL.other);
+  };
   const readAt = (position: number, length: number) => {
-    if (length > WINDOW_BYTES) spendOnString(length);
-    else session.spend(length / BYTES_PER_FUEL.decoded);
+    spend(length, length > WINDOW_BYTES);
     return content.subarray(position, position + length);
   };
-  return new Input(readAt, content.length, spendOnString);
+  return new Input(readAt, content.length, (bytes) => spend(bytes, true));
 }
 
 /** The commands that store the payload's value under an absent key. */
@@ -102,7 +108,8 @@ function* callsFor(
   const opened = yield* openPayload(payload, (bytes) => session.spend(bytes / PAYLOAD_BYTES_PER_FUEL));
   if (opened === undefined) throw new CommandError(BAD_PAYLOAD);
   const { content, version } = opened;
-  const input = meteredInput(session, content);
+  const encodings = ENCODINGS[version >= FIRST_VALKEY_VERSION ? "VALKEY" : "REDIS"]!;
+  const input = meteredInput(session, content, encodings.get(content[0]!)?.type === "stream");
   const findings: Findings = { obstacle: undefined, consumers };
   const calls: Args[] = [];
   try {
@@ -113,10 +120,9 @@ function* callsFor(
     if (isOfHashTemplate(code)) throw new CommandError(`ERR Bad data format: it has ${HASH_TEMPLATES}`);
     if (code === ValueType.String) return [["SET", key, input.word()]];
     if (code === ValueType.Module) return yield* moduleCalls(session, key, input);
-    const { type, read } = ENCODINGS[version >= FIRST_VALKEY_VERSION ? "VALKEY" : "REDIS"]!.get(code) ??
-      damaged("its type is unknown");
+    const { type, read } = encodings.get(code) ?? damaged("its type is unknown");
     for (const run of inRuns(read(input, findings))) {
-      session.spend(2 * run.length + (bytesOfItems(run) >> 5));
+      session.spend(2 * run.length + bytesOfItems(run) / COPIED_BYTES_PER_FUEL);
       yield void calls.push(...addingCalls(key, type!, run, calls.length === 0), ...fieldTtlCalls(key, run));
     }
     const { obstacle } = findings;

@@ -111,7 +111,7 @@ function* spop(session: Session, args: Args): Steps<Reply> {
   const set = open(session, args[1]!);
   const takesAll = count >= set.size;
   yield* set.checkRoom(Math.max(0, set.size - count)) ?? [];
-  const names = yield* (takesAll ? set.names() : set.takeAll(distinctRanks(session, set.size, count)));
+  const names = yield* (takesAll ? set.names() : set.takeAll(yield* distinctRanks(session, set.size, count)));
   if (takesAll) set.clear();
   if (set.hasManyPages) yield* set.writePages();
   if (names.length > 0) set.save("spop");

@@ -8,7 +8,7 @@ import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";
 import { fieldBytes, fieldHead, Writer } from "../../../proto/wire.ts";
 
 /** The most keyspace events that are sent in one turn. */
-const EVENTS_PER_TURN = 4096;
+export const EVENTS_PER_TURN = 4096;
 /** The field number of `BatchResults.results`, and of `CommandResult.done`. */
 const FIRST_FIELD = 1;
 

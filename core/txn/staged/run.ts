@@ -44,7 +44,7 @@ const KEEPS_NAMES_MS = 2000;
  */
 const STALLED_PERIODS_MAX = 5;
 /** The bytes of a finished run's reply that are copied in one turn. */
-const COPIED_PER_TURN_BYTES = 8 << 20;
+export const COPIED_PER_TURN_BYTES = 8 << 20;
 
 /**
  * The exception that ends a large unit with an error reply, as when its worker has died or was killed, or a value is

@@ -26,7 +26,7 @@ const INLINE_FUEL_MAX = 2_000_000;
  */
 const BRIEF = { fuelMax: 10_000, memoryBytesMax: 4 << 20, requestsMax: 48 };
 /** The size of the chunks in which a large unit's encoded command is copied to its thread, one per turn. */
-const UPLOAD_BYTES = 4 << 20;
+export const UPLOAD_BYTES = 4 << 20;
 
 interface PoolParts extends Pick<World, "clock" | "random" | "log" | "threads" | "memoryGuard"> {
   readonly parse: Parse;

@@ -16,6 +16,7 @@ import * as parser from "../../../core/frontend/parser.ts";
 import * as context from "../../../core/keyspace/context.ts";
 import * as streamParser from "../../../core/keyspace/json/stream_parser.ts";
 import * as pace from "../../../core/keyspace/pace.ts";
+import * as collection from "../../../core/keyspace/redis/collection.ts";
 import * as candidates from "../../../core/keyspace/redis/geo/candidates.ts";
 import * as lists from "../../../core/keyspace/redis/lists/list.ts";
 import * as rounds from "../../../core/keyspace/redis/search/rounds.ts";
@@ -67,6 +68,9 @@ import * as batchPeeker from "../../../core/txn/peeks/batch_peeker.ts";
 import * as preload from "../../../core/txn/peeks/preload.ts";
 import * as slot from "../../../core/txn/slot.ts";
 import * as pieceRunner from "../../../core/txn/staged/piece_runner.ts";
+import * as stagedResult from "../../../core/txn/staged/result.ts";
+import * as stagedRun from "../../../core/txn/staged/run.ts";
+import * as pool from "../../../core/txn/worker/pool.ts";
 import * as prefixes from "../../../core/txn/worker/prefixes.ts";
 import { defaultConfig } from "../../../core/platform/config.ts";
 
@@ -121,6 +125,7 @@ export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, n
       ROOT_BYTES_MAX: tree.ROOT_BYTES_MAX, // As a separator, it moves the root out of the key's row.
       AT_ONCE_BYTES_MAX: strings.AT_ONCE_BYTES_MAX, // A paged string is read and written in steps.
       PIECE_BYTES: parser.PIECE_BYTES, // It is received in pieces.
+      FREE_ELEMENT_BYTES_MAX: collection.FREE_ELEMENT_BYTES_MAX, // It costs fuel for its length.
       wholePageBytesMax: valueSizes.wholePageBytesMax(config.pieceBytes), // Its page is stored in pieces.
       flatBytesMax: valueSizes.flatBytesMax(config.pieceBytes), // Any string is paged.
     },
@@ -132,6 +137,7 @@ export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, n
       PRESIZED_WORDS_MAX: parser.PRESIZED_WORDS_MAX, // The array of a request's words grows.
       READ_WHOLE_MAX: candidates.READ_WHOLE_MAX, // A search divides a cell.
       LISTED_MAX: memberMap.LISTED_MAX, // A set or hash is hashed.
+      BULK_STEP_TARGETS: tree.BULK_STEP.targets, // A bulk change takes several steps.
       DIRECT_WORDS_MAX: directReads.DIRECT_WORDS_MAX, // A read needs a batch.
       LOOSE_REPLIES_MAX: output.LOOSE_REPLIES_MAX, // Waiting replies are joined.
       IN_FLIGHT_MAX: inFlight.IN_FLIGHT_MAX, // A pipeline waits for its replies.
@@ -157,6 +163,7 @@ export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, n
       ROUTER_BATCH_BYTES: batch.BATCH_BYTES, // It fills a batch.
       IN_FLIGHT_BYTES_MAX: inFlight.IN_FLIGHT_BYTES_MAX, // A pipeline waits for its replies.
       READ_AHEAD_BYTES: readAhead.READ_AHEAD_BYTES, // Its connection stops reading.
+      UPLOAD_BYTES: pool.UPLOAD_BYTES, // It reaches a worker in several chunks.
       LONG_COPY_BYTES: runFuel.LONG_COPY.bytes, // The step that copies it may take longer.
       REQUEST_BYTES_MAX: unit.REQUEST_BYTES_MAX, // It is uploaded in parts.
       ORDINARY_BYTES_MAX: unit.ORDINARY_BYTES_MAX, // It is long from the start.
@@ -170,11 +177,13 @@ export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, n
       JOINED_BYTES_MAX: transactions.JOINED_BYTES_MAX, // The replies of a MULTI stay apart.
       UNCONFIRMED_READS_REPLY_BYTES_MAX: unconfirmedReads.REPLY_BYTES_MAX, // Further reads need a batch.
       TURN_BYTES: sendBuffer.TURN_BYTES, // Sending it takes several turns.
+      COPIED_PER_TURN_BYTES: stagedRun.COPIED_PER_TURN_BYTES, // A staged unit copies it in several turns.
       REPLY_BYTES_MAX: context.REPLY_BYTES_MAX, // It needs a sliced run, and is copied in steps.
     },
     changedRows: {
       WRITTEN_PER_STEP: pages.WRITTEN_PER_STEP, // Pages are written in steps.
       partRows: largeSizes.partSizeOf(config).partRows, // A large unit needs a second part.
+      EVENTS_PER_TURN: stagedResult.EVENTS_PER_TURN, // A large unit sends its notifications in several turns.
       RECORD_ROWS_MAX: runSize.RECORD_ROWS_MAX, // The unit is staged.
     },
     changedBytes: {

@@ -246,6 +246,26 @@ Deno.test("going on: a unit that publishes more than a record holds is staged wi
   assertEquals([w.counts, await w.call("get sent")], [{ workers: 0, staged: 2 }, "1"]);
 });
 
+Deno.test("going on: very many random members need no worker", async () => {
+  using w = await countingWorld();
+  await w.call("hset hash f v");
+  const count = 4 * MOVABLE_STEP_FUEL_MAX;
+  assert(await w.call(`hrandfield hash ${-count} withvalues`) === Array(count).fill("f v").join(" "));
+  assertEquals(w.counts.workers, 0);
+});
+
+Deno.test("going on: work that grows with the input and cannot pause goes to a worker", async () => {
+  using w = await countingWorld();
+  const send = (...call: (string | string[])[]) => w.run(w.connect().send("", { calls: [call.flat()] }));
+  const many = (word: string) => Array<string>(2 * MOVABLE_STEP_FUEL_MAX).fill(word);
+  await w.call("json.set json $ 7; zadd set 1 a");
+  await send("xadd", "stream", "1-0", many("sixteen letters.").slice(0, MOVABLE_STEP_FUEL_MAX));
+  const payload = await w.call("dump stream");
+  assertEquals([await send("json.get", "json", many("$")), w.counts.workers], ['{"$":[7]}', 1]);
+  assertEquals([await send("zunion", `${many("set").length}`, many("set")), w.counts.workers], ["a", 2]);
+  assertEquals([await send("restore", "copy", "0", payload), w.counts.workers], ["OK", 3]);
+});
+
 Deno.test("going on: a ZADD of very many members needs no worker", async () => {
   using w = await countingWorld();
   const count = 4 * MOVABLE_STEP_FUEL_MAX;

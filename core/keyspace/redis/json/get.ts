@@ -18,6 +18,8 @@ import { expanded, formatNeedsResp3, parseReplyFormat, type ReplyFormat, staysTe
 
 const MATCH_FUEL = 0.125;
 const COPIED_BYTES_PER_FUEL = 512;
+/** The approximate fuel for one path or option, until the paths are known to be distinct. */
+const WORD_FUEL = 0.75;
 
 interface GetOptions extends Layout {
   format: ReplyFormat;
@@ -47,6 +49,7 @@ export function get(session: Session, args: Args): Reply | Steps<Reply> {
 function parseOptions(session: Session, args: Args): GetOptions {
   const options: GetOptions = { indent: "", newline: "", space: "", format: "STRING", paths: [] };
   for (const cursor = new OptionCursor(args, 2); cursor.hasMore;) {
+    session.spend(WORD_FUEL);
     const name = cursor.peek();
     const word = cursor.next();
     const isLayout = name === "indent" || name === "newline" || name === "space";

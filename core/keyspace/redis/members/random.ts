@@ -1,5 +1,6 @@
 /** HRANDFIELD, SRANDMEMBER and ZRANDMEMBER. Every member is equally likely, because a draw is a rank. */
 
+import { Pace } from "../../pace.ts";
 import { collected, type Steps } from "../../steps.ts";
 import type { Args } from "../../protocol/args.ts";
 import type { Session } from "../command.ts";
@@ -30,16 +31,30 @@ export interface Values<M> {
  * and its reply.
  */
 const BYTES_PER_DRAW = 32;
-/** The approximate fuel for drawing one position. */
-const DRAW_FUEL = 0.25;
+/** The approximate fuel for drawing one position, and the part of that which is spent before the first draw. */
+const DRAW_FUEL = { each: 0.5, ahead: 1 / 32 };
+
+/**
+ * Calls `draw` so many times, in steps. A negative count of SRANDMEMBER is bounded only by fuel and memory, so a part of
+ * both is demanded at once.
+ */
+function* drawAll(session: Session, length: number, draw: (index: number) => number): Steps<number[]> {
+  session.expect?.(DRAW_FUEL.each * length);
+  session.spend(DRAW_FUEL.ahead * length, BYTES_PER_DRAW * length);
+  const pace = new Pace(session);
+  const ranks: number[] = [];
+  while (ranks.length < length) {
+    ranks.push(draw(ranks.length));
+    if (pace.isDueAfter(DRAW_FUEL.each - DRAW_FUEL.ahead)) yield;
+  }
+  return ranks;
+}
 
 /** `count` different ranks below `size`, or all of them, in random order. */
-export function distinctRanks(session: Session, size: number, count: number): number[] {
-  const length = Math.min(size, count);
-  session.spend(DRAW_FUEL * length, BYTES_PER_DRAW * length);
+export function distinctRanks(session: Session, size: number, count: number): Steps<number[]> {
   // A Fisher-Yates shuffle that stops early, and stores only the places that it has changed.
   const moved = new Map<number, number>();
-  return Array.from({ length }, (_, i) => {
+  return drawAll(session, Math.min(size, count), (i) => {
     const drawn = i + Math.floor(session.random() * (size - i));
     const rank = moved.get(drawn) ?? drawn;
     moved.set(drawn, moved.get(i) ?? i);
@@ -49,13 +64,12 @@ export function distinctRanks(session: Session, size: number, count: number): nu
 
 /**
  * Draws random positions in a collection of `size` members, for the `count` argument of SRANDMEMBER and its relatives.
- * A negative count allows repeats, so only the fuel bounds it, which is spent before anything is allocated.
+ * A negative count allows repeats.
  */
-function drawRanks(session: Session, size: number, count: number): number[] {
-  if (count >= 0 && count < size) return distinctRanks(session, size, count);
-  const length = count < 0 ? -count : size;
-  session.spend(DRAW_FUEL * length, BYTES_PER_DRAW * length);
-  return Array.from({ length }, (_, rank) => count < 0 ? Math.floor(session.random() * size) : rank);
+function drawRanks(session: Session, size: number, count: number): Steps<number[]> {
+  if (count >= size) return drawAll(session, size, (rank) => rank);
+  if (count >= 0) return distinctRanks(session, size, count);
+  return drawAll(session, -count, () => Math.floor(session.random() * size));
 }
 
 function parseArguments(args: Args, option: string | undefined): { count: number; withValues: boolean } {
@@ -89,7 +103,7 @@ export function* randomMembers<M extends { readonly name: string }>(
   yield* collection.checkRoom(Math.max(0, collection.size - count)) ?? [];
   const drawn = new Map<number, M>();
   const members = yield* collected(
-    drawRanks(session, collection.size, count).values().map((rank) => {
+    (yield* drawRanks(session, collection.size, count)).values().map((rank) => {
       if (!drawn.has(rank)) drawn.set(rank, collection.at(rank));
       const member = drawn.get(rank)!;
       spendOnRepeat(session, member.name);
@@ -97,6 +111,12 @@ export function* randomMembers<M extends { readonly name: string }>(
     }),
   );
   if (!withValues) return members.map(({ name }) => name);
-  const pairs = members.map((member) => [member.name, spendOnRepeat(session, values!.of(member))]);
-  return session.protocol === 3 ? pairs : pairs.flat();
+  const items: Reply[] = [];
+  for (const member of members) {
+    const pair = [member.name, spendOnRepeat(session, values!.of(member))];
+    if (session.protocol === 3) items.push(pair);
+    else items.push(...pair);
+    yield;
+  }
+  return items;
 }

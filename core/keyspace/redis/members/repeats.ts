@@ -8,6 +8,6 @@ import type { Reply } from "../../protocol/reply.ts";
  * it fills the memory.
  */
 export function spendOnRepeat<R extends Reply>(context: Context, item: R): R {
-  if (typeof item === "string" || item instanceof Uint8Array) context.spend(item.length >> 8);
+  if (typeof item === "string" || item instanceof Uint8Array) context.spend(item.length / 256);
   return item;
 }

@@ -53,6 +53,9 @@ const AGGREGATES = new Map<string, Aggregate>([
   ["max", (sofar, next) => next > sofar ? next : sofar],
 ]);
 
+/** The approximate fuel for weighting one input, and sorting it among the others. */
+const INPUT_FUEL = 0.75;
+
 function inputOf(session: Session, key: string, row: Row | undefined): Input {
   const operand = row?.type === RowType.Set ? MemberMap.of(session, key, row) : SortedSet.open(session, key);
   return { operand, size: operand.size, weight: 1 };
@@ -76,6 +79,7 @@ function* parseRequest(
   const keys = args.slice(countAt + 1, countAt + 1 + count);
   const rows = yield* readAll(session, keys);
   const inputs = yield* mapKeys(session, keys, (key, i) => inputOf(session, key, rows[i]));
+  session.spend(INPUT_FUEL * count);
   const request: Request = {
     inputs,
     aggregate: AGGREGATES.get("sum")!,
