@@ -208,8 +208,9 @@ export async function enterNetwork(): Promise<Network> {
     console.error(`Nothing was run, since each server needs a network namespace; ${lackOf("network")}`);
     Deno.exit(6);
   }
+  // The benchmarks call the C library, and read /proc.
   Deno.exit(
-    await runInside(["run", "--quiet", ...PERMISSIONS, fileURLToPath(Deno.mainModule), ...Deno.args]),
+    await runInside(["run", "--quiet", "--allow-all", fileURLToPath(Deno.mainModule), ...Deno.args]),
   );
 }
 
