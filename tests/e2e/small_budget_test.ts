@@ -15,16 +15,11 @@ function times<T>(count: number, make: (i: number) => T): T[] {
   return Array.from({ length: count }, (_, i) => make(i));
 }
 
-/** Deno itself would need all permissions to read below /proc. */
-function procFile(pid: number, name: string): string {
-  return new TextDecoder().decode(
-    new Deno.Command("cat", { args: [`/proc/${pid}/${name}`] }).outputSync().stdout,
-  );
-}
-
 /** The peak of the resident size, without the program's file, which the kernel can drop. */
 function peakMib(pid: number): number {
-  const status = procFile(pid, "status");
+  // Deno itself would need all permissions to read below /proc.
+  const { stdout } = new Deno.Command("cat", { args: [`/proc/${pid}/status`] }).outputSync();
+  const status = new TextDecoder().decode(stdout);
   const kib = (name: string) => Number(new RegExp(`^${name}:\\s*(\\d+)`, "m").exec(status)![1]);
   return Math.round((kib("VmHWM") - kib("RssFile")) / 1024);
 }
@@ -96,17 +91,5 @@ Deno.test(
     await server.ready("redis");
     const peak = peakMib(server.pid);
     assert(peak < 144, `the process took ${peak} MiB`);
-  },
-);
-
-Deno.test(
-  "small budget: all threads of a server share one arena of malloc",
-  needs("procfs", "start-script"),
-  async () => {
-    await using directory = await TempDirectory.make();
-    const places = ["--port", `${freePort()}`, "--addr", `127.0.0.1:${freePort()}`];
-    await using server = new ServerMachine(["--dir", directory.path, ...places]);
-    await server.ask("PING");
-    assert(procFile(server.process.pid, "environ").split("\0").includes("MALLOC_ARENA_MAX=1"));
   },
 );

@@ -174,7 +174,11 @@ Deno.test("runner: with --compiled, the end-to-end tests run on a kv that must b
   ]);
   const tested = jobsOf("compiled", "e2e").filter(({ needsBuild }) => needsBuild).map(({ name }) => name);
   const left = jobsOf("packed", "e2e").map(({ name }) => name).filter((name) => !tested.includes(name));
-  assertEquals(left, ["tests/e2e/entrypoint_test.ts", "tests/e2e/packed_test.ts"]);
+  assertEquals(left, [
+    "tests/e2e/entrypoint_test.ts",
+    "tests/e2e/packed_test.ts",
+    "tests/e2e/start_script_test.ts",
+  ]);
   const onSource = jobsOf("packed", "e2e-source").map(({ name }) => name);
   assertEquals(left.filter((name) => !onSource.includes(name)), ["tests/e2e/packed_test.ts"]);
 });
