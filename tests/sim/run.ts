@@ -126,9 +126,14 @@ class Run {
     if (ports().length > 0) void onlooker.keepAsking(cluster.outsider("onlooker"), ports);
   }
 
+  /** The time for recovery if a restarted owner first waits for a replica that is lost. */
+  get #recoveryAfterLossMs(): number {
+    return RECOVERY_MS_MAX + LATE_TIMERS_FACTOR * copiesWaitMs(this.cluster.plan);
+  }
+
   /** An owner that the upgrade has restarted may wait for a lost replica, whose node stays in the ring meanwhile. */
   async #awaitUpgrade(upgrade: Upgrade): Promise<void> {
-    const withinMs = RECOVERY_MS_MAX + LATE_TIMERS_FACTOR * copiesWaitMs(this.cluster.plan);
+    const withinMs = this.#recoveryAfterLossMs;
     if (await this.#until(() => upgrade.isComplete, withinMs)) return;
     this.#late("the ring's level had not risen", withinMs);
   }
@@ -158,20 +163,27 @@ class Run {
    */
   async #recover(): Promise<void> {
     const { cluster } = this;
-    const untilMs = cluster.scheduler.nowMs + RECOVERY_MS_MAX;
+    const withinMs = cluster.lostNodes > 0 ? this.#recoveryAfterLossMs : RECOVERY_MS_MAX;
+    const untilMs = cluster.scheduler.nowMs + withinMs;
     const waiting = new Set(cluster.plan.keys);
     for (const key of cluster.plan.keys) void this.#writeAndRead(key).then(() => waiting.delete(key));
     const missed = () => [...waiting].filter((key) => mustBeWritable(cluster, cluster.slotOf(key)));
-    await this.#until(() => waiting.size === 0, RECOVERY_MS_MAX);
+    await this.#until(() => waiting.size === 0, withinMs);
     if (missed().length > 0) {
-      this.#late(`${missed().length} keys could not be written and read, the first of them ${missed()[0]}`);
+      this.#late(
+        `${missed().length} keys could not be written and read, the first of them ${missed()[0]}`,
+        withinMs,
+      );
     }
     let isOnProbation = false;
     for (let left = differences(cluster); left.length > 0; left = differences(cluster)) {
       if (await this.#until(() => false, 500) || cluster.violations.length > 0) return;
       isOnProbation ||= membersOf(cluster.rings.ring!).some(({ unfit }) => unfit !== undefined);
       if (cluster.scheduler.nowMs > untilMs + (isOnProbation ? PROBATION_MS_MAX : 0)) {
-        return this.#late(`${left.length} differences between replicas: ${left.slice(0, 3).join("; ")}`);
+        return this.#late(
+          `${left.length} differences between replicas: ${left.slice(0, 3).join("; ")}`,
+          withinMs,
+        );
       }
     }
     cluster.readers.stop();
