@@ -122,7 +122,7 @@ export const FAMILIES: Readonly<Record<string, Readonly<Record<string, TrialOf>>
     lpush: (all) => ({ commands: [["lpush", "to", ...all]], after: lines("lrange to 0 -1") }),
     element: (all) => ({
       commands: [["rpush", "to", all.join("")], ["lindex", "to", "0"]],
-      after: lines("lpop to"),
+      after: lines("lindex to 0"),
     }),
     lrange: onList("lrange from 0 -1"),
     lpop: onList((all) => lines(`lpop from ${all.length}`)),
@@ -156,7 +156,10 @@ export const FAMILIES: Readonly<Record<string, Readonly<Record<string, TrialOf>>
       after: lines("hvals to"),
       isUnordered: true,
     }),
-    value: (all) => ({ commands: [["hset", "to", "field", all.join("")], ["hget", "to", "field"]] }),
+    value: (all) => ({
+      commands: [["hset", "to", "field", all.join("")], ["hget", "to", "field"]],
+      after: lines("hget to field"),
+    }),
     hmget: onHash((all) => [["hmget", "from", ...names(all)]]),
     hdel: onHash((all) => [["hdel", "from", ...names(all)]]),
     hexpire: onHash((all) => [["hexpire", "from", "100000", "fields", `${all.length}`, ...names(all)]]),
