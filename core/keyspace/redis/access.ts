@@ -41,12 +41,7 @@ export function readAll(session: Session, keys: readonly string[]): Steps<(Row |
  * Reads the rows of keys of any type, for a command that opens them as collections. Values that this run has changed
  * may come as drafts, which saves encoding them.
  */
-export function readAllDrafts(session: Session, keys: readonly string[]): (Row<Value> | undefined)[] {
-  return keys.map((key) => session.rows.readDraft(session.db, key));
-}
-
-/** Like {@link readAllDrafts}, for a command that may pause. */
-export function readManyDrafts(session: Session, keys: readonly string[]): Steps<(Row<Value> | undefined)[]> {
+export function readAllDrafts(session: Session, keys: readonly string[]): Steps<(Row<Value> | undefined)[]> {
   return mapKeys(session, keys, (key) => session.rows.readDraft(session.db, key));
 }
 

@@ -192,6 +192,20 @@ Deno.test("going on: a command that reads very many keys needs no worker", async
   assertEquals(w.counts.workers, 0);
 });
 
+Deno.test("going on: a pop from very many keys needs no worker", async () => {
+  using w = await countingWorld();
+  const send = (...call: (string | string[])[]) => w.run(w.connect().send("", { calls: [call.flat()] }));
+  const absent = Array.from({ length: MOVABLE_STEP_FUEL_MAX / 2 }, (_, i) => `k${i}`);
+  const count = `${absent.length + 1}`;
+  await w.call("rpush list a b c; zadd set 1 a 2 b");
+  assertEquals(await send("blpop", absent, "list", "0"), "list a");
+  assertEquals(await send("lmpop", count, absent, "list", "right"), "list c");
+  assertEquals(await send("blmpop", "0", count, absent, "list", "left"), "list b");
+  assertEquals(await send("bzpopmax", absent, "set", "0"), "set b 2");
+  assertEquals(await send("zmpop", count, absent, "set", "min"), "set a 1");
+  assertEquals(w.counts.workers, 0);
+});
+
 Deno.test("going on: a long element needs a worker only if its copies take far longer than another step", async () => {
   using w = await countingWorld();
   const send = (...call: string[]) => w.run(w.connect().send("", { calls: [call] }));

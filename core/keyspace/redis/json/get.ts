@@ -7,7 +7,7 @@ import { checkUtf8, JsonPath } from "../../json/path.ts";
 import { quoted } from "../../json/text.ts";
 import { RowType } from "../../rows.ts";
 import type { Steps } from "../../steps.ts";
-import { readManyDrafts } from "../access.ts";
+import { readAllDrafts } from "../access.ts";
 import type { Args } from "../../protocol/args.ts";
 import type { Session } from "../command.ts";
 import { wrongArity } from "../../protocol/errors.ts";
@@ -124,7 +124,7 @@ function* getExpanded(json: JsonKey, options: GetOptions): Steps<Reply> {
 export function* mget(session: Session, args: Args): Steps<Reply> {
   const keys = args.slice(1, -1);
   const path = new JsonPath(args.at(-1));
-  const rows = yield* readManyDrafts(session, keys);
+  const rows = yield* readAllDrafts(session, keys);
   if (!path.isWellFormed(session)) return keys.map(() => null);
   const texts: (string | Uint8Array | null)[] = [];
   let bytes = 0;

@@ -19,7 +19,7 @@ import { select } from "../../json/select.ts";
 import { isContainer, isNumber, type Json, JsonError, kindOf } from "../../json/text.ts";
 import { RowType } from "../../rows.ts";
 import type { Steps } from "../../steps.ts";
-import { discardPages, readManyDrafts } from "../access.ts";
+import { discardPages, readAllDrafts } from "../access.ts";
 import type { Args } from "../../protocol/args.ts";
 import type { Session } from "../command.ts";
 import { syntaxError, wrongArity } from "../../protocol/errors.ts";
@@ -190,7 +190,7 @@ function notAtRoot(): JsonError {
 /** JSON.MSET. It resolves all paths and checks all values before its first write. */
 export function* mset(session: Session, args: Args): Steps<Reply> {
   if (args.length % 3 !== 1) throw wrongArity("json.mset");
-  yield* readManyDrafts(session, args.filter((_, i) => i % 3 === 1));
+  yield* readAllDrafts(session, args.filter((_, i) => i % 3 === 1));
   if (session.jsonDialect === "valkey-json" && args.length > 4) {
     // In Valkey, a path sees the writes before it.
     for (let i = 1; i < args.length; i += 3) yield* mset(session, [args[0]!, ...args.slice(i, i + 3)]);

@@ -2,12 +2,11 @@
 
 import { RowType } from "../../rows.ts";
 import { andThen, type Steps } from "../../steps.ts";
-import { readAllDrafts } from "../access.ts";
 import type { Args } from "../../protocol/args.ts";
 import { ADDS, Blocked, type RedisCommand, type Session } from "../command.ts";
 import { KeyRole, keysAt } from "../key_specs.ts";
 import { wrongArity } from "../../protocol/errors.ts";
-import { countedKeys, parseMultiPop } from "../multi_pop.ts";
+import { countedKeys, parseMultiPop, popFirst } from "../multi_pop.ts";
 import { parseCount, parseTimeoutSeconds } from "../../protocol/numbers.ts";
 import { NULL_ARRAY, type Reply } from "../../protocol/reply.ts";
 import {
@@ -60,14 +59,8 @@ function popOneKey(session: Session, args: Args, end: End): Reply | Steps<Reply>
   return popElement(session, args[1]!, end);
 }
 
-function firstExisting(session: Session, keys: Args): string | undefined {
-  return keys[readAllDrafts(session, keys).findIndex((row) => row !== undefined)];
-}
-
-/** Pops from the first of the keys that exists, and replies with that key and the elements. */
-function popFirst(session: Session, keys: Args, end: End, count: number): Reply | Steps<Reply> | undefined {
-  const key = firstExisting(session, keys);
-  if (key === undefined) return undefined;
+/** Pops as LMPOP does, and replies with the key and the elements. */
+function popWithKey(session: Session, key: string, end: End, count: number): Reply | Steps<Reply> {
   return andThen(popElements(session, key, end, count), (elements: Reply) => [key, elements]);
 }
 
@@ -75,25 +68,34 @@ function blockedPop(args: Args): Blocked {
   return new Blocked(args.slice(1, -1), parseTimeoutSeconds(args.at(-1)!), NULL_ARRAY);
 }
 
-function blockingPop(session: Session, args: Args, end: End): Reply | Blocked {
+function blockingPop(session: Session, args: Args, end: End): Reply | Blocked | Steps<Reply | Blocked> {
   const blocked = blockedPop(args);
-  const key = firstExisting(session, blocked.keys);
-  return key === undefined ? blocked : [key, popElement(session, key, end)];
+  return popFirst<Reply | Blocked>(
+    session,
+    blocked.keys,
+    blocked,
+    (key) => [key, popElement(session, key, end)],
+  );
 }
 
 function lmpop(session: Session, args: Args): Reply | Steps<Reply> {
   const { keys, end, count } = parseMultiPop(args, 1, END_NAMES);
-  return popFirst(session, keys, parseEnd(end), count) ?? NULL_ARRAY;
+  return popFirst<Reply>(session, keys, NULL_ARRAY, (key) => popWithKey(session, key, parseEnd(end), count));
 }
 
 function blockedMultiPop(args: Args): Blocked {
   return new Blocked(parseMultiPop(args, 2, END_NAMES).keys, parseTimeoutSeconds(args[1]!), NULL_ARRAY);
 }
 
-function blmpop(session: Session, args: Args): Reply | Blocked | Steps<Reply> {
+function blmpop(session: Session, args: Args): Reply | Blocked | Steps<Reply | Blocked> {
   const { keys, end, count } = parseMultiPop(args, 2, END_NAMES);
   const blocked = blockedMultiPop(args);
-  return popFirst(session, keys, parseEnd(end), count) ?? blocked;
+  return popFirst<Reply | Blocked>(
+    session,
+    keys,
+    blocked,
+    (key) => popWithKey(session, key, parseEnd(end), count),
+  );
 }
 
 function undoPop(end: End, [key, ...elements]: Args): Args {
@@ -104,7 +106,8 @@ function undoPop(end: End, [key, ...elements]: Args): Args {
 function move(session: Session, args: Args, fromEnd: End, toEnd: End): string | null {
   const from = args[1]!;
   const to = args[2]!;
-  readAllDrafts(session, [from, to]);
+  // A trial run must find both misses, even though it takes the source for empty.
+  session.rows.readDraft(session.db, to);
   const source = openList(session, from);
   if (!source.exists) return null;
   const target = from === to ? source : openList(session, to);

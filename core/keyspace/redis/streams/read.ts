@@ -5,7 +5,7 @@ import { unlessPageMissing } from "../../context.ts";
 import { RowType } from "../../rows.ts";
 import type { Steps } from "../../steps.ts";
 import { type Entry, PAGE_BYTES } from "../../tree/page.ts";
-import { mapKeys, readManyDrafts } from "../access.ts";
+import { mapKeys, readAllDrafts } from "../access.ts";
 import type { Args } from "../../protocol/args.ts";
 import { Blocked, type RedisCommand, type Session } from "../command.ts";
 import { KeyRole, keysAt } from "../key_specs.ts";
@@ -131,7 +131,7 @@ function blocked({ keys, ids, count }: Request, timeoutMs: number, retry: Args, 
 
 function* xread(session: Session, args: Args): Steps<Reply | Blocked> {
   const request = parseRequest(args, false);
-  yield* readManyDrafts(session, request.keys);
+  yield* readAllDrafts(session, request.keys);
   const reads = yield* mapKeys(session, request.keys, (key, i) => {
     const stream = new Stream(session, key);
     const text = request.ids[i]!;
@@ -170,7 +170,7 @@ function* xreadgroup(session: Session, args: Args): Steps<Reply | Blocked> {
   if (request.reader === undefined) throw new CommandError("ERR Missing GROUP option for XREADGROUP");
   const [groupName, consumerName] = request.reader;
   const { keys, count, isNoAck, idleMsMin, timeoutMs } = request;
-  yield* readManyDrafts(session, keys);
+  yield* readAllDrafts(session, keys);
   const open = opener(session);
   const reads = yield* mapKeys(session, keys, (key, i) => (
     {

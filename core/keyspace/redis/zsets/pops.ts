@@ -3,12 +3,11 @@
 import { RowType } from "../../rows.ts";
 import { andThen, collected, finished, type Steps } from "../../steps.ts";
 import { BULK_MIN } from "../../tree/tree.ts";
-import { readAllDrafts } from "../access.ts";
 import type { Args } from "../../protocol/args.ts";
 import { Blocked, type BlockingSpec, type RedisCommand, type Session } from "../command.ts";
 import { KeyRole, keysAt } from "../key_specs.ts";
 import { syntaxError } from "../../protocol/errors.ts";
-import { countedKeys, parseMultiPop } from "../multi_pop.ts";
+import { countedKeys, parseMultiPop, popFirst } from "../multi_pop.ts";
 import { parseCount, parseTimeoutSeconds } from "../../protocol/numbers.ts";
 import { NULL_ARRAY, type Reply } from "../../protocol/reply.ts";
 import { membersReply, pairOf } from "./replies.ts";
@@ -32,11 +31,6 @@ function pop(set: SortedSet, end: End, count: number): Scored[] | Steps<Scored[]
   });
 }
 
-/** Returns the first key that exists. The types of the keys behind it do not matter. */
-function firstExisting(session: Session, keys: Args): string | undefined {
-  return keys[readAllDrafts(session, keys).findIndex((row) => row !== undefined)];
-}
-
 function zpop(session: Session, args: Args, end: End): Reply | Steps<Reply> {
   if (args.length > 3) throw syntaxError();
   const count = args.length === 2 ? 1 : parseCount(args[2]!);
@@ -50,26 +44,28 @@ function blockedPop(args: Args): Blocked {
   return new Blocked(args.slice(1, -1), parseTimeoutSeconds(args.at(-1)!), NULL_ARRAY);
 }
 
-function bzpop(session: Session, args: Args, end: End): Reply | Blocked {
+function bzpop(session: Session, args: Args, end: End): Reply | Blocked | Steps<Reply | Blocked> {
   const blocked = blockedPop(args);
-  const key = firstExisting(session, blocked.keys);
-  if (key === undefined) return blocked;
-  return [key, ...finished(pop(SortedSet.open(session, key), end, 1)).flatMap(pairOf)];
+  return popFirst<Reply | Blocked>(
+    session,
+    blocked.keys,
+    blocked,
+    (key) => [key, ...finished(pop(SortedSet.open(session, key), end, 1)).flatMap(pairOf)],
+  );
 }
 
 function blockedMultiPop(args: Args): Blocked {
   return new Blocked(parseMultiPop(args, 2, ENDS).keys, parseTimeoutSeconds(args[1]!), NULL_ARRAY);
 }
 
-function zmpop(session: Session, args: Args, blocks: boolean): Reply | Blocked | Steps<Reply> {
+function zmpop(session: Session, args: Args, blocks: boolean): Reply | Blocked | Steps<Reply | Blocked> {
   const { keys, end, count } = parseMultiPop(args, blocks ? 2 : 1, ENDS);
   const nothing = blocks ? blockedMultiPop(args) : NULL_ARRAY;
-  const key = firstExisting(session, keys);
-  if (key === undefined) return nothing;
-  return andThen<Scored[], Reply>(
-    pop(SortedSet.open(session, key), end, count),
-    (popped) => [key, popped.map(pairOf)],
-  );
+  return popFirst<Reply | Blocked>(session, keys, nothing, (key) =>
+    andThen<Scored[], Reply>(
+      pop(SortedSet.open(session, key), end, count),
+      (popped) => [key, popped.map(pairOf)],
+    ));
 }
 
 const BLOCKING: BlockingSpec = {
