@@ -10,7 +10,7 @@ import { type ErrorReason, OUT_OF_MEMORY } from "../platform/errors.ts";
 import type { Lookups } from "./lookups.ts";
 import type { StampKeys } from "./stamps.ts";
 import type { Garbage, KeyUse, Row, RowHead, RowType } from "./rows.ts";
-import { isSteps, type Steps } from "./steps.ts";
+import { asSteps, type Steps } from "./steps.ts";
 import type { Following } from "../../proto/gen/kv/v1/ring.ts";
 
 /** The limit on the replies of a batch that are not logged, and by default on that of any command. */
@@ -285,8 +285,7 @@ export class PageMissing extends Abort {
 /** Runs `work` and returns its result, or undefined if a page is missing, which makes the run a trial. */
 export function* unlessPageMissing<T>(work: () => T | Steps<T>): Steps<T | undefined> {
   try {
-    const result = work();
-    return isSteps(result) ? yield* result : result;
+    return yield* asSteps(work());
   } catch (error) {
     if (error instanceof PageMissing) return undefined;
     throw error;

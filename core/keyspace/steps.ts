@@ -20,7 +20,10 @@ export function finished<T>(result: T | Steps<T>): T {
   }
 }
 
-/** Lets a generator wait for a result that may take steps, with `yield*`. */
+/**
+ * Lets a generator wait for a result that may take steps, with `yield*`. The loops over the keys of MGET and the
+ * commands of MULTI ask {@link isSteps} instead, which saves a generator for each.
+ */
 export function* asSteps<T>(result: T | Steps<T>): Steps<T> {
   return isSteps(result) ? yield* result : result;
 }
@@ -35,8 +38,7 @@ export function andThen<T, R>(result: T | Steps<T>, next: (value: T) => R | Step
  * function.
  */
 function* stepsThen<T, R>(steps: Steps<T>, next: (value: T) => R | Steps<R>): Steps<R> {
-  const result = next(yield* steps);
-  return isSteps(result) ? yield* result : result;
+  return yield* asSteps(next(yield* steps));
 }
 
 /** Collects the items into an array, one per step. */

@@ -5,7 +5,7 @@ import { partialCopyText, readOnlyText } from "../../platform/errors.ts";
 import { excerpt } from "../../platform/text.ts";
 import { type Context, Refusal, rowsWith } from "../context.ts";
 import { type RowHead, RowType, Space } from "../rows.ts";
-import { isSteps, type Steps } from "../steps.ts";
+import { asSteps, type Steps } from "../steps.ts";
 import type { Args } from "../protocol/args.ts";
 import { readSystem } from "./scripting/libraries.ts";
 import { isReplayWarning } from "./search/replay.ts";
@@ -75,8 +75,7 @@ export function* runReplay(
     const row = { type: RowType.String, value: bytesFromBinary(checkpoint), expiresAtMs: 0 };
     rows.write(Space.System, CHECKPOINT_KEY, checkpoint === "" ? undefined : row);
   }
-  const result = runUnit(context, unit);
-  const { replies } = isSteps(result) ? yield* result : result;
+  const { replies } = yield* asSteps(runUnit(context, unit));
   const failed = replies.findIndex((reply) => reply[0] === ERROR_MARK);
   if (failed < 0 || rows.missCount() > 0) {
     return { ...done, replies: replies.filter((reply, i) => isReplayWarning(calls[i]!, reply)) };

@@ -17,7 +17,7 @@ import { Refusal } from "../context.ts";
 import { addingCalls, fieldTtlCalls } from "../serial/calls.ts";
 import { bytesOfItems, inRuns, itemOfRecord } from "../transit/parts.ts";
 import { ENCODINGS, type Findings } from "../serial/read_values.ts";
-import { isSteps, type Steps } from "../steps.ts";
+import { asSteps, type Steps } from "../steps.ts";
 import { deleteKey, notifyOverwrite } from "./access.ts";
 import type { Args } from "../protocol/args.ts";
 import type { RedisCommand, Session } from "./command.ts";
@@ -140,8 +140,7 @@ function* runQuietly(session: Session, calls: readonly Args[]): Steps<void> {
   const quiet: Session = { ...session, notify: () => {}, typeDefaults: undefined };
   try {
     for (const args of calls) {
-      const result = session.commandNamed(args[0]!)!.run(quiet, args);
-      if (isSteps(result)) yield* result;
+      yield* asSteps(session.commandNamed(args[0]!)!.run(quiet, args));
       yield;
     }
   } catch (error) {

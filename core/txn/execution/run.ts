@@ -3,7 +3,7 @@
 import { Abort, type Context, Refusal, REPLY_BYTES_MAX, ReplyTooLong } from "../../keyspace/context.ts";
 import { ScriptMissing } from "../../keyspace/redis/command.ts";
 import type { RowName } from "../../keyspace/rows.ts";
-import { finished, isSteps, type Steps } from "../../keyspace/steps.ts";
+import { asSteps, finished, isSteps, type Steps } from "../../keyspace/steps.ts";
 import { assert } from "../../platform/assert.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
 import { LostValue } from "../../storage/entries/corrupt_row.ts";
@@ -216,8 +216,7 @@ export class Run implements RunHooks {
 
   *#executeSliced(): Steps<void> {
     const unit = this.batch.units[0]!;
-    const attempt = this.#attempt(unit, 0);
-    this.#addResult(unit, isSteps(attempt) ? yield* attempt : attempt);
+    this.#addResult(unit, yield* asSteps(this.#attempt(unit, 0)));
   }
 
   #addResult({ connection, bundled }: RunnableUnit, attempted: Attempted): void {

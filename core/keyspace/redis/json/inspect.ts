@@ -5,7 +5,7 @@ import type { JsonDocument } from "../../json/document.ts";
 import { parse } from "../../json/parser.ts";
 import { JsonPath } from "../../json/path.ts";
 import { type Json, JsonError, type Kind, kindOf, nameOf, unquoted } from "../../json/text.ts";
-import { isSteps, type Steps } from "../../steps.ts";
+import { asSteps, type Steps } from "../../steps.ts";
 import type { Args } from "../../protocol/args.ts";
 import type { Session } from "../command.ts";
 import { wrongArity } from "../../protocol/errors.ts";
@@ -48,8 +48,7 @@ function* ask(json: JsonKey | undefined, path: JsonPath, question: Question): St
   for (const { value } of yield* json.select(path, path.isLegacy ? 1 : Infinity)) {
     const fits = question.kind === undefined || question.kind === kindOf(value);
     if (!fits && path.isLegacy) throw question.ifOtherKind?.() ?? otherKind(question.kind!, value);
-    const reply = fits ? question.answer(document, value) : null;
-    replies.push(isSteps(reply) ? yield* reply : reply);
+    replies.push(fits ? yield* asSteps(question.answer(document, value)) : null);
     if (document.pace.isDueAfter(ANSWER_FUEL)) yield;
   }
   if (!path.isLegacy) return replies;

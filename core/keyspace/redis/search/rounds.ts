@@ -18,7 +18,7 @@ import {
   type ReplyBuilder,
   sumStatistics,
 } from "../../search/engine.ts";
-import { isSteps, type Steps } from "../../steps.ts";
+import { asSteps, type Steps } from "../../steps.ts";
 import type { Aggregated, Hits, Loading, Query, QueryTask, Results, Row, Tags, Terms } from "./messages.ts";
 
 /** The most keys that a question names, and their most bytes. A longer page is loaded by executing the query again. */
@@ -54,14 +54,12 @@ export class Rounds {
     const { output } = this.plan;
     if ("tagField" in output) return yield* this.#tags(builder);
     const total = "stages" in output ? yield* this.#addRows(builder) : yield* this.#list(output, builder);
-    const reply = builder.finish(total);
-    return isSteps(reply) ? yield* reply : reply;
+    return yield* asSteps(builder.finish(total));
   }
 
   *#tags<R>(builder: ReplyBuilder<R>): Steps<R> {
     yield* mergeTags(this.fuel, (yield* this.#execute()) as Tags[], builder);
-    const reply = builder.finishSet();
-    return isSteps(reply) ? yield* reply : reply;
+    return yield* asSteps(builder.finishSet());
   }
 
   /** Returns the rows of an FT.AGGREGATE instead of its reply. */

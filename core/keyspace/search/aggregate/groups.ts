@@ -1,7 +1,7 @@
 /** The groups of one GROUPBY, while rows or the groups of other slots are added. */
 
 import { Pace } from "../../pace.ts";
-import { isSteps, type Steps } from "../../steps.ts";
+import { asSteps, type Steps } from "../../steps.ts";
 import { ROWS_MAX } from "../limits.ts";
 import type { Row } from "../query/columns.ts";
 import type { PackedRow } from "../results/rows.ts";
@@ -110,8 +110,7 @@ export class Groups {
       const values: Packed[] = JSON.parse(identity);
       const row = new Map<string, Packed>(properties.map((property, i) => [property, values[i]!]));
       for (const [i, { name, reducer }] of reducers.entries()) {
-        const result = reducer.finish(states[i]!, fuel);
-        row.set(name, isSteps(result) ? yield* result : result);
+        row.set(name, yield* asSteps(reducer.finish(states[i]!, fuel)));
       }
       rows.push({ key: identity, row: [...row].flat() });
       if (pace.isDueAfter(2 + row.size / 4)) yield;
