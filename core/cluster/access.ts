@@ -10,7 +10,7 @@ import { INDEX_READERS } from "../acl/permissions.ts";
 import { type RightsUse, UserRights } from "../acl/rights.ts";
 import { Acl } from "../acl/rules.ts";
 import { known } from "../platform/assert.ts";
-import { KvError } from "../platform/errors.ts";
+import { KvError, OTHER_PASSWORD } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
 import { DEFAULT_USER, NO_PASSWORD, parseActingToken, trustedClaims } from "../platform/password.ts";
 import { type Access, type Caller, type Cancel, type Claims, MEMBER } from "../platform/ports.ts";
@@ -232,9 +232,8 @@ export class RingAccess implements Access {
    * that they try another server. An operator's call gets the plain reason.
    */
   #wrongPassword({ token = NO_PASSWORD }: Claims, path: string, audience: string | undefined): KvError {
-    const what = `the server's password is ${
-      token === NO_PASSWORD ? "needed" : "another"
-    }: set KV_REDIS_PASSWORD`;
+    const fault = token === NO_PASSWORD ? "the server's password is needed" : OTHER_PASSWORD;
+    const what = `${fault}: set KV_REDIS_PASSWORD`;
     const mayBeNew = token !== NO_PASSWORD && audience === "users" && path !== STATUS_PATH &&
       !this.isCurrent();
     if (!mayBeNew) return new UnauthenticatedError(what);

@@ -3,6 +3,7 @@
 import { degraded, type Finding } from "./finding.ts";
 import { Pods } from "./pods.ts";
 import type { ServerStatus } from "../client/api.ts";
+import { OTHER_PASSWORD } from "../platform/errors.ts";
 import type { Address } from "../platform/ports.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
@@ -22,7 +23,7 @@ export function machineProblems(servers: readonly ServerStatus[]): Finding[] {
   const first = cause ?? problems.find(({ isWaiting }) => isWaiting !== isServed);
   if (first === undefined) return [];
   // An empty pod waits for peers that refuse its password.
-  const ofPods = first.what.includes("password is another") ? Pods.of(servers)?.otherPassword : undefined;
+  const ofPods = first.what.includes(OTHER_PASSWORD) ? Pods.of(servers)?.otherPassword : undefined;
   return [degraded(first.what, ofPods ?? first.todo)];
 }
 

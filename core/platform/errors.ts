@@ -129,6 +129,9 @@ export function messageOf(error: unknown): string {
 /** How a message with the reason `out-of-memory` begins. */
 export const OUT_OF_MEMORY = "out of memory";
 
+/** What a server says of a wrong password. A machine passes it on as a part of why it waits for its peers. */
+export const OTHER_PASSWORD = "the server's password is another";
+
 /** How the message begins when a write is refused because the cluster follows a Redis. Libraries know the sentence. */
 export const READ_ONLY = "You can't write against a read only replica.";
 

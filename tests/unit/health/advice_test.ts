@@ -2,7 +2,8 @@
 
 import { assert, assertEquals, assertMatch, assertNotMatch } from "@std/assert";
 import { healthOf } from "../../../core/health/health.ts";
-import { KvError } from "../../../core/platform/errors.ts";
+import { machineProblems } from "../../../core/health/voters.ts";
+import { KvError, OTHER_PASSWORD } from "../../../core/platform/errors.ts";
 import { connectionLost } from "../../../core/rpc/errors.ts";
 import type { StatusReply } from "../../../proto/gen/kv/v1/kv.ts";
 import { Told } from "../client/insight_world.ts";
@@ -69,6 +70,19 @@ Deno.test("pods: a pod with another password is not told to take the old one", (
   );
   const { commands } = healthOf(ring, refused).problems.find(({ what }) => what.includes("cannot log in"))!;
   assertEquals(commands, ["kubectl -n shop exec POD -- kv user set default '>NEW'"]);
+});
+
+Deno.test("pods: an empty pod whose peers refuse its password is told to add that", () => {
+  const told = inPods();
+  const problem = {
+    what: `a peer may have data, but ${OTHER_PASSWORD}`,
+    todo: "wait",
+    isWaiting: true,
+    isCertain: true,
+  };
+  const machine = { voters: [], serves: false, blockedVoters: [], reached: [], problem };
+  tell(told, () => ({ machine }));
+  assertMatch(machineProblems(told.servers)[0]!.todo, /kv user set default '>NEW'/);
 });
 
 Deno.test("pods: a full disk and a full memory name what Kubernetes changes", () => {
