@@ -106,7 +106,7 @@ export function parseFlags<F extends Flags>(flags: F, args: readonly string[]): 
     throw new UsageError(`"${given._[0]}" follows --, and is not the value of any flag`);
   }
   const values = Object.entries(flags).map(([name, flag]) => {
-    const text = name === WORDS ? words.join() || undefined : given[name];
+    const text: unknown = name === WORDS ? words.join() || undefined : given[name];
     if (text === undefined || text === false) return [name, flag.otherwise];
     const value = flag.parse(String(text));
     if (value !== undefined) return [name, value];

@@ -80,7 +80,12 @@ Deno.test("a failover keeps the leader, its token and the order of the candidate
   const order: number[] = [];
   const campaigns = [];
   for (const i of [1, 2, 3]) {
-    campaigns.push(world.application().kv.elect("e", i).then((lead) => order.push(i) && lead.resign()));
+    campaigns.push(
+      world.application().kv.elect("e", i).then((lead) => {
+        order.push(i);
+        return lead.resign();
+      }),
+    );
     await world.pass(100);
   }
   world.stage.ownerOf("e").kill("process");

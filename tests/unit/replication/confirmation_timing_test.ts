@@ -13,23 +13,23 @@ import { TestClock } from "../fixtures/clock.ts";
 function timed() {
   const clock = new TestClock();
   /** How many reads each heartbeat has covered. */
-  const covered = [];
+  const covered: number[] = [];
   let waiting = 0;
   const timing = new ConfirmationTiming(clock, () => {
     covered.push(waiting);
     waiting = 0;
   });
-  const ask = (reads) => {
+  const ask = (reads: number) => {
     for (let i = 0; i < reads; i++) {
       waiting++;
       timing.asked();
     }
   };
-  const turn = (reads) => {
+  const turn = (reads: number) => {
     ask(reads);
     clock.advance(0);
   };
-  const answer = () => timing.answered(covered.at(-1), waiting);
+  const answer = () => timing.answered(covered.at(-1)!, waiting);
   const waitOutHold = () => {
     clock.advance(HOLD_MS);
     clock.advance(0);

@@ -17,7 +17,7 @@ const STORED = 2000;
 const TASK: Task = {
   config: { ...defaultConfig(), msn: 1 },
   ...{ isReadOnly: false, partRows: 100, partBytes: 1 << 20 },
-  ...{ requestBytes: 0, user: undefined, nowMs: 0, seed: new Uint8Array(16) },
+  ...{ requestBytes: 0, rights: undefined, nowMs: 0, seed: new Uint8Array(16) },
   ...{ fuelMax: 1e6, memoryBytesMax: 1 << 30 },
 };
 
