@@ -12,13 +12,14 @@ Deno.test(
   needs("packed", "engine", "kubernetes", "helm", "history"),
   async (t) => {
     await using engine = await Engine.start();
+    const released = await engine.buildLastRelease();
     await using _ = await startKubernetes(engine);
     const release = new Release(engine);
     await release.prepare();
 
     await t.step(
-      "the chart of the last release is upgraded in place",
-      () => upgradeFromLastRelease(new Release(engine)),
+      "the last release is upgraded in place",
+      () => upgradeFromLastRelease(new Release(engine), released),
     );
     await engine.run("helm uninstall kv && kubectl delete pvc --all");
     for (const [name, task] of Object.entries(TASKS)) {

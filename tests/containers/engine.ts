@@ -4,6 +4,9 @@ import { existsSync } from "@std/fs";
 import { createHash } from "node:crypto";
 import { dirname, resolve } from "node:path";
 import { eventually, kvProgram, type RunResult, TempDirectory } from "../e2e/harness/process.ts";
+import { run } from "../e2e/harness/system.ts";
+import { LAST_RELEASE } from "../releases/releases.ts";
+import { checkOut } from "../releases/sources.ts";
 import { HELM, KUBERNETES, USES_KIND } from "../runner/tools.ts";
 
 export const PROJECT = resolve(import.meta.dirname!, "../..");
@@ -12,6 +15,8 @@ const CONTAINERFILE = `${PROJECT}/scripts/container/Containerfile`;
 
 export const IMAGE = "kv-test:latest";
 export const STANDALONE_IMAGE = "kv-test:standalone";
+/** The image of the last release, once {@link Engine.buildLastRelease} has made it. */
+export const RELEASED_IMAGE = "kv-test:released";
 /** A command is ended after this time. It only guards against hangs. */
 const COMMAND_SECONDS_MAX = 900;
 
@@ -70,6 +75,15 @@ export class Engine implements AsyncDisposable {
 
   docker(...words: string[]): Promise<string> {
     return this.run('docker "$@"', ...words);
+  }
+
+  /** Builds the image of the last release, from git's history. Returns the tree of its sources. */
+  async buildLastRelease(): Promise<string> {
+    const tree = await checkOut(LAST_RELEASE, this.workspace);
+    run(`${tree}/scripts/build`, "packed");
+    const file = `${tree}/scripts/container/Containerfile`;
+    await this.docker("build", "--quiet", "--file", file, "--tag", RELEASED_IMAGE, `${tree}/bin`);
+    return tree;
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { eventually, runKv } from "../e2e/harness/process.ts";
 import { KUBERNETES, USES_KIND } from "../runner/tools.ts";
-import { type Engine, IMAGE, SANDBOX } from "./engine.ts";
+import { type Engine, IMAGE, RELEASED_IMAGE, SANDBOX } from "./engine.ts";
 
 const CLUSTER = "kv-test";
 /** The names of the nodes, and of their containers, as kind chooses them. */
@@ -12,7 +12,10 @@ export const NODES = ["control-plane", "worker", "worker2", "worker3"].map((name
 export const STORAGE_CLASS = "shared";
 const VOLUMES = 20;
 
-/** Starts the cluster, to which the engine's kubectl and helm then point. Disposal removes it. */
+/**
+ * Starts the cluster, to which the engine's kubectl and helm then point. Its nodes get today's image and that of the
+ * last release. Disposal removes it.
+ */
 export async function startKubernetes(engine: Engine): Promise<AsyncDisposable> {
   await using cleanup = new AsyncDisposableStack();
   const volumes = `${engine.workspace}/volumes`;
@@ -41,7 +44,7 @@ async function startKind(engine: Engine, volumes: string): Promise<void> {
   const nodes = NODES.map((_, i) => ({ role: i === 0 ? "control-plane" : "worker", extraMounts }));
   const configuration = JSON.stringify({ apiVersion: "kind.x-k8s.io/v1alpha4", kind: "Cluster", nodes });
   await engine.run(`kind create cluster --name ${CLUSTER} --config - <<<"$1"`, configuration);
-  await engine.run(`kind load docker-image --name ${CLUSTER} ${IMAGE}`);
+  await engine.run(`kind load docker-image --name ${CLUSTER} ${IMAGE} ${RELEASED_IMAGE}`);
 }
 
 /** The files in the volumes belong to the pods' users, so a container deletes them. */
@@ -56,7 +59,7 @@ async function startNodes(engine: Engine, volumes: string): Promise<void> {
   await writeCredentials(shared, `${engine.workspace}/.kube`);
   await engine.run(
     `printf 'FROM debian:stable-slim\nENTRYPOINT ["sleep", "infinity"]' | docker build --quiet --tag kv-test-pause -
-    docker save --output "$1/images.tar" ${IMAGE} kv-test-pause
+    docker save --output "$1/images.tar" ${IMAGE} ${RELEASED_IMAGE} kv-test-pause
     docker network create --subnet 172.30.0.0/24 nodes`,
     shared,
   );

@@ -1,11 +1,17 @@
 /** The manual's tasks in Kubernetes, in the order in which they run. Each begins with the release as the last has left it. */
 
-import { assert, assertEquals, assertMatch, assertNotEquals, assertNotMatch } from "@std/assert";
+import {
+  assert,
+  assertEquals,
+  assertMatch,
+  assertNotEquals,
+  assertNotMatch,
+  assertStringIncludes,
+} from "@std/assert";
 import { eventually } from "../e2e/harness/process.ts";
-import { run } from "../e2e/harness/system.ts";
-import { PROJECT } from "./engine.ts";
+import { IMAGE, RELEASED_IMAGE } from "./engine.ts";
 import { FIRST_PASSWORD, type Release, SMALL_PODS } from "./release.ts";
-import { COMMITS, LAST_RELEASE } from "../releases/releases.ts";
+import { LAST_RELEASE } from "../releases/releases.ts";
 
 const NEW = "second-password";
 /** The change to an example that the manual asks for after `kubectl scale`. */
@@ -151,22 +157,26 @@ export const TASKS: Readonly<Record<string, (release: Release) => Promise<void>>
   },
 };
 
-/** Installs the chart of the last release, and upgrades it in place. It begins without a release. */
-export async function upgradeFromLastRelease(release: Release): Promise<void> {
-  const archive = `${release.engine.workspace}/chart.tar`;
-  run("git", "-C", PROJECT, "archive", `--output=${archive}`, COMMITS[LAST_RELEASE], "scripts/helm");
+/**
+ * Installs the chart and the image of the last release, and upgrades both in place. It begins without a release.
+ *
+ * @param tree the sources of the last release
+ */
+export async function upgradeFromLastRelease(release: Release, tree: string): Promise<void> {
   await release.run(
-    `tar -C ~ -xf ~/chart.tar
-    kubectl create secret generic old --from-literal=password=${FIRST_PASSWORD}
-    helm install kv ~/scripts/helm --set ${SMALL_PODS},passwordSecret=old,typo=1 --wait`,
+    `kubectl create secret generic old --from-literal=password=${FIRST_PASSWORD}
+    helm install kv "$1/scripts/helm" --set ${SMALL_PODS},image=${RELEASED_IMAGE},passwordSecret=old --wait`,
+    tree,
   );
+  const versions = () => release.run("for pod in kv-0 kv-1 kv-2; do kubectl exec $pod -- kv --version; done");
+  assertStringIncludes(await versions(), ` ${LAST_RELEASE}.`);
   const claims = await release.fields("pvc", ".metadata.uid");
-  await release.assertRefused("", /set reads=confirmed/);
-  await release.writer.during(async () => {
-    assertMatch(await release.upgrade("--set reads=confirmed"), /ignores them: typo/);
+  await release.assertRefused(`--set image=${IMAGE}`, /set reads=confirmed/);
+  await release.rolling(async () => {
+    assertMatch(await release.upgrade(`--set image=${IMAGE},reads=confirmed,typo=1`), /ignores them: typo/);
     await release.run("kubectl rollout status statefulset/kv");
-    await release.settled();
   });
+  assert(!(await versions()).includes(` ${LAST_RELEASE}.`), "all pods run the new image");
   assertEquals(await release.fields("pvc", ".metadata.uid"), claims);
   assert((await release.fields("pods", ".spec.containers[0].lifecycle")).every((each) => each !== ""));
 }
