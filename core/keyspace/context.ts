@@ -241,8 +241,10 @@ export interface Context {
    * Announces that the command is about to spend about this much fuel, and to write this many rows. If this kind of run
    * could not finish that, it throws an {@link Abort} now, so that the work is not done twice. It never refuses a
    * command, so an estimate will do.
+   *
+   * @param stepFuel the fuel of its longest step
    */
-  readonly expect?: ((fuel: number, rows?: number) => void) | undefined;
+  readonly expect?: ((fuel: number, rows?: number, stepFuel?: number) => void) | undefined;
   /** The fuel that the run has spent so far. */
   spent(): number;
   /** Sends the message when the command commits. Returns the number of subscribers. Shard channels are a namespace of their own. */

@@ -14,8 +14,17 @@ export interface Ending {
   readonly place?: string | undefined;
 }
 
-/** Ends a host function that has paused: it pushes one value, which is the function's result or its error. */
-export type Continuation = (lua: Lua) => "return" | "raise";
+/**
+ * Work on Lua's stack while no Lua function runs, such as the conversion of a large table. It should yield when
+ * `Lua.isDue`. The engine then pauses, and the stack is the same afterwards.
+ */
+export type StackWork<T> = Generator<undefined, T, unknown>;
+
+/** How a host function ends: the value on top of the stack is its result, or its error. */
+export type Outcome = "return" | "raise";
+
+/** Ends a host function that has paused, and pushes one value for it. */
+export type Continuation = (lua: Lua) => StackWork<Outcome>;
 
 /** The remaining work of a host function that has paused. It runs in steps of its own, and must not touch Lua. */
 export type HostWork = Generator<void, Continuation, void>;
@@ -85,15 +94,15 @@ export class ScriptThread {
   }
 
   /**
-   * Resumes a script that has paused inside a call to JavaScript. `continuation` supplies that call's result or error.
+   * Resumes a script that has paused inside a call to JavaScript. That call's result or error is on top of the stack.
    * Returns undefined if the script pauses again.
    */
-  resumeWith(continuation: Continuation): Ending | undefined {
+  resumeWith(outcome: Outcome): Ending | undefined {
     const { lua } = this;
     const { c } = lua.machine;
-    const thread = c.lua_tothread(lua.L, -1);
+    const thread = c.lua_tothread(lua.L, -2);
     // A script pauses only where nothing would catch an error.
-    if (continuation(lua) === "raise") return { isOk: false, place: this.#errorPlace(thread) };
+    if (outcome === "raise") return { isOk: false, place: this.#errorPlace(thread) };
     c.lua_xmove(lua.L, thread, 1);
     return this.resume(1);
   }

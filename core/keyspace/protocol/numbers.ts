@@ -13,7 +13,7 @@ import {
   type LongDouble,
   longDoubleOf,
 } from "./long_double.ts";
-import { CommandError, type Reply } from "./reply.ts";
+import { CommandError, type Tagged } from "./reply.ts";
 
 export const INT64_MAX = 2n ** 63n - 1n;
 export const INT64_MIN = -(2n ** 63n);
@@ -157,7 +157,7 @@ function withPoint(digits: string, at: number): string {
 }
 
 /** Returns a number as a reply: a double in RESP3, and a bulk string in RESP2. */
-export function doubleReply(value: number): Reply {
+export function doubleReply(value: number): Tagged {
   return { type: "double", text: formatDouble(value) };
 }
 

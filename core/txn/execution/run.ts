@@ -302,10 +302,11 @@ export class Run implements RunHooks {
   }
 
   /** Ends the current unit now if it is going to be large or long. This implements `Context.expect`. */
-  #expect(fuel: number, rows = 0): void {
+  #expect(fuel: number, rows = 0, stepFuel = 0): void {
     const unit = this.#unit!;
     const outgrowsRecord = rows > RECORD_ROWS_MAX;
-    const isTooMuch = (outgrowsRecord && !this.#mayBeStaged(rows, 0)) || this.#fuel.wouldExceed(fuel);
+    const isTooMuch = (outgrowsRecord && !this.#mayBeStaged(rows, 0)) ||
+      this.#fuel.wouldExceed(fuel, stepFuel);
     if (isTooMuch && mayBeLarge(unit)) throw TOO_MANY;
     if (outgrowsRecord && unit.isLong === false) throw TOO_LONG;
     // A MULTI goes on after this command, and loses nothing if it is taken for long in vain. A pipeline would be cut.
@@ -589,7 +590,7 @@ export class Run implements RunHooks {
       nowUs: () => this.parts.microseconds.of(this.#unit!, this.#context.nowMs),
       random: () => (this.drawn[this.#index] ??= [])[this.#draws++] ??= random.number(),
       spend: (fuel, bytes) => this.spend(fuel, bytes),
-      expect: (fuel, rows) => this.#expect(fuel, rows),
+      expect: (fuel, rows, stepFuel) => this.#expect(fuel, rows, stepFuel),
       spent: () => this.#fuel.spent,
       publish: (channel, message, isSharded) => {
         checkChannel(this, channel);

@@ -123,7 +123,8 @@ export class RunFuel {
    * Whether a command that announces this much fuel belongs in a worker. Such a command holds memory in proportion to
    * its work, so it gets no more than {@link UNIT_FUEL_MAX}, even in a unit that may go on.
    */
-  wouldExceed(fuel: number): boolean {
+  wouldExceed(fuel: number, stepFuel: number): boolean {
+    if (stepFuel > MOVABLE_STEP_FUEL_MAX) return true;
     const total = this.ofUnit + fuel;
     return fuel > UNIT_FUEL_MAX || (total > this.#unitFuelMax && total > this.limit());
   }

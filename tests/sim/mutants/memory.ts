@@ -26,6 +26,20 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
       "a table that holds itself stops all clients",
     ],
     [
+      "a script cannot pause while it takes in a table",
+      "keyspace/redis/scripting/convert.ts",
+      "lua.setItem(-2, i + 1);\n    if (lua.isDue) yield;",
+      "lua.setItem(-2, i + 1);",
+      "a script on a few MB begins again in a worker",
+    ],
+    [
+      "a script's input is converted although its heap cannot stay on the event loop",
+      "txn/execution/run_fuel.ts",
+      "if (stepFuel > MOVABLE_STEP_FUEL_MAX) return true;",
+      "",
+      "the conversion is done twice",
+    ],
+    [
       "a new library may work as long as a script",
       "keyspace/redis/scripting/libraries.ts",
       ".library(withLoadLimit(session),",

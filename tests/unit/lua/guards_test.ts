@@ -232,11 +232,12 @@ Deno.test("lua: a run finds nothing of the one before, whether that has ended, w
   const leaver = engine.compile(host, script, "test");
   const call = (spend: Host["spend"]) =>
     engine.call(leaver, { spend }, {
-      prepare(lua) {
+      // deno-lint-ignore require-yield
+      *prepare(lua) {
         lua.pushString(secret);
         return 1;
       },
-      conclude: () => {},
+      *conclude() {},
     });
   let fuel = 0;
   const endings = {

@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
+import { Machine } from "../../../core/lua/machine.ts";
 import { Overlay } from "../../../core/txn/execution/overlay.ts";
 import { SlicedRun } from "../../../core/txn/execution/sliced_run.ts";
 import { WorkerPool } from "../../../core/txn/worker/pool.ts";
@@ -21,7 +22,6 @@ Deno.test("stalls: a tenth of a second without a pause moves to a worker, and wi
     [`pcall(function() ${LOOP} end)`]: 1,
     [`return setmetatable({}, { __index = function() ${LOOP} end }).field`]: 1,
     [`coroutine.wrap(function() ${LOOP} end)()`]: 1,
-    "local t = {} for i = 1, 16 do t = { t, t } end return t": 1,
     "return redis.status_reply(string.rep('\\n', 2e6))": 1,
     "pcall(function() for i = 1, 5000 do redis.pcall('incrby', 'n', 'x') end end)": 1,
   };
@@ -79,6 +79,62 @@ Deno.test("stalls: a script pauses within a long command, and then gets its repl
   assertEquals(workers, 0);
   assertEquals(await run(script("return select(2, pcall(redis.call, 'lpos', 'list', 'needle'))")), "24000");
   assertEquals(workers, 1, "Lua cannot pause within pcall");
+});
+
+Deno.test("stalls: a script pauses while it takes in or returns a large table", async () => {
+  await resetScripting();
+  const { run, connect } = await world({ msn: 1 });
+  const send = (...call: (string | string[])[]) => run(connect().send("", { calls: [call.flat()] }));
+  const items = Array.from({ length: 8000 }, (_, i) => `${i}`.padEnd(1000, "."));
+  await send("rpush", "list", items);
+  await send("hset", "hash", items);
+  let workers = 0;
+  using _ = observe(WorkerPool.prototype, "take", () => workers++);
+  const all = items.join(" ");
+  const replies = {
+    "return redis.call('lrange', 'list', 0, -1)": all,
+    "return { 1, { redis.call('sort', 'list', 'by', 'nosort') }, 2 }": `1 ${all} 2`,
+    "return #redis.call('hgetall', 'hash')": `${items.length}`,
+    "return ARGV": all,
+  };
+  // Side by side, each script finds Lua's memory changed after a pause.
+  await Promise.all(
+    Object.entries(replies).map(async ([script, reply]) => {
+      assert(await send("eval", script, "0", script.includes("ARGV") ? items : []) === reply, script);
+    }),
+  );
+  const set = "local set = {} for _, item in ipairs(ARGV) do set[item] = true end return { set = set }";
+  assertEquals((await send("eval", set, "0", items)).split(" ").sort(), items.toSorted());
+  assertEquals(workers, 0);
+});
+
+Deno.test("stalls: a table that would outgrow a script's slices is not begun on the event loop", async () => {
+  await resetScripting();
+  const { connect, stage } = await world({ msn: 1 });
+  let workers = 0;
+  let images = 0;
+  using _ = intercept(WorkerPool.prototype, "take", () => void workers++);
+  using __ = observe(Machine.prototype, "image", () => images++);
+  const items = Array.from({ length: 4500 }, (_, i) => `${i}`.padEnd(10_000, "."));
+  void connect().send("", { calls: [["eval", "return #ARGV", "0", ...items]] });
+  await stage.until("it asks for a worker", () => workers > 0);
+  assertEquals(images, 1, "only the compiled script has an image");
+});
+
+Deno.test("stalls: a result of very many empty tables is converted in slices", async () => {
+  await resetScripting();
+  const { run, connect } = await world({ msn: 1 });
+  let images = 0;
+  const send = (levels: number) =>
+    run(
+      connect().send("", {
+        calls: [["eval", "local t = {} for i = 1, ARGV[1] do t = { t, t } end return t", "0", `${levels}`]],
+      }),
+    );
+  await send(1);
+  using _ = observe(Machine.prototype, "image", () => images++);
+  await send(16);
+  assert(images > 10, `${images} pauses`);
 });
 
 Deno.test("stalls: a script that writes a key for each item of a very long reply goes to a worker early", async () => {

@@ -10,7 +10,7 @@ import {
   THREAD_LIMITS,
 } from "../../../lua/machine.ts";
 import { type Lua, REGISTRY, Type } from "../../../lua/state.ts";
-import type { Ending } from "../../../lua/thread.ts";
+import type { Ending, StackWork } from "../../../lua/thread.ts";
 import { messageOf } from "../../../platform/errors.ts";
 import { LruCache } from "../../../platform/lru_cache.ts";
 import { sha1Hex } from "../../../platform/sha1.ts";
@@ -20,7 +20,7 @@ import type { Args } from "../../protocol/args.ts";
 import { ScriptMissing, type Session } from "../command.ts";
 import { CommandError, type Reply } from "../../protocol/reply.ts";
 import { type FunctionInfo, RedisApi, registryField } from "./api.ts";
-import { lineAt, popReply, pushArray, trimLineEnds } from "./convert.ts";
+import { lineAt, popReply, pushLongReply, trimLineEnds } from "./convert.ts";
 import { parseLibrary, parseScript } from "./shebang.ts";
 import { TrialReplies } from "./trial_replies.ts";
 
@@ -181,7 +181,7 @@ export class Runtime {
     session.protocol = 2;
     session.isInScript = true;
     const steps = this.engine.call(invocation.image, session, {
-      prepare: (lua) => pushCall(lua, invocation),
+      prepare: (lua) => pushCall(lua, session, invocation),
       conclude: (lua, ending) => replyOf(lua, ending, session, invocation),
     });
     try {
@@ -226,17 +226,26 @@ export class Runtime {
   }
 }
 
-function pushCall(lua: Lua, { name, isFunction, keys, args }: Invocation): number {
+function* pushCall(
+  lua: Lua,
+  session: Session,
+  { name, isFunction, keys, args }: Invocation,
+): StackWork<number> {
   if (isFunction) lua.getField(REGISTRY, registryField(name));
-  pushArray(lua, keys, 2);
+  yield* pushLongReply(lua, keys, session);
   if (!isFunction) setGlobal(lua, "KEYS");
-  pushArray(lua, args, 2);
+  yield* pushLongReply(lua, args, session);
   if (!isFunction) setGlobal(lua, "ARGV");
   return isFunction ? 2 : 0;
 }
 
-function replyOf(lua: Lua, { isOk, place }: Ending, session: Session, { name }: Invocation): Reply {
-  if (isOk) return popReply(lua, session.protocol);
+function* replyOf(
+  lua: Lua,
+  { isOk, place }: Ending,
+  session: Session,
+  { name }: Invocation,
+): StackWork<Reply> {
+  if (isOk) return yield* popReply(lua, session.protocol);
   const where = place === undefined ? "" : ` script: ${name}, on ${place}.`;
   return { type: "error", text: trimLineEnds(errorText(lua) + where) };
 }
