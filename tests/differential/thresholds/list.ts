@@ -35,6 +35,7 @@ import * as page from "../../../core/keyspace/tree/page.ts";
 import * as pages from "../../../core/keyspace/tree/pages.ts";
 import * as scan from "../../../core/keyspace/tree/scan.ts";
 import * as tree from "../../../core/keyspace/tree/tree.ts";
+import * as machine from "../../../core/lua/machine.ts";
 import * as messageHistory from "../../../core/node/redis/message_history.ts";
 import * as sendBuffer from "../../../core/node/redis/send_buffer.ts";
 import * as searchService from "../../../core/node/search/service.ts";
@@ -75,6 +76,9 @@ import * as prefixes from "../../../core/txn/worker/prefixes.ts";
 import { defaultConfig } from "../../../core/platform/config.ts";
 
 const config = defaultConfig();
+const slicedHeapBytesMax = Math.floor(
+  (runFuel.MOVABLE_STEP_FUEL_MAX - machine.SHARED_LIMITS.sliceFuel) / machine.STEP_FUEL_PER_HEAP_BYTE,
+);
 /** A setting that lowers the largest thresholds to a quarter, so that trials reach them in seconds. */
 export const LOWERED = { largeRows: config.largeRows / 2 };
 
@@ -95,7 +99,7 @@ export type Quantity =
 
 /**
  * The clusters in which a threshold has an effect. `lowered` is a single slot with {@link LOWERED}. In `snapshot` and
- * `redisSnapshot` the data has come from another replica or from Redis. `search` and `messages` are families.
+ * `redisSnapshot` the data has come from another replica or from Redis. `search`, `messages` and `scripts` are families.
  */
 export type Scope =
   | "anywhere"
@@ -107,6 +111,7 @@ export type Scope =
   | "redisSnapshot"
   | "search"
   | "messages"
+  | "scripts"
   | "lowered";
 
 /** The thresholds, by scope and quantity. A comment says what happens beyond one. */
@@ -293,6 +298,12 @@ export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, n
       LOGGED_BYTES_MAX: loggedMessages.LOGGED_BYTES_MAX, // A large unit's commit record leaves some out.
       PUBLISHED_RECORD_BYTES_MAX: runSize.RECORD_BYTES_MAX, // The unit is staged.
       HISTORY_BYTES_MAX: messageHistory.BYTES_MAX, // The first are forgotten.
+    },
+  },
+  scripts: {
+    replyBytes: {
+      slicedHeapBytesMax, // A script that holds it goes to a worker.
+      LUA_HEAP_BYTES_MAX: machine.HEAP_BYTES_MAX, // It outgrows the Lua engine of the event loop.
     },
   },
   lowered: {

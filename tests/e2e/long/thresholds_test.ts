@@ -37,6 +37,7 @@ const CLUSTERS: Record<Scope, readonly ClusterKind[]> = {
   redisSnapshot: ["a follower that takes Redis' snapshot"],
   search: ["a single slot", "13 slots", "two nodes"],
   messages: ["a single slot", "13 slots", "two nodes"],
+  scripts: ["a single slot", "13 slots"],
   lowered: ["a single slot with lower thresholds"],
 };
 /** The scopes that concern only some families. All others concern those that store data. A snapshot knows only rows. */
@@ -44,6 +45,7 @@ const ONLY_FAMILIES: Partial<Record<Scope, readonly string[]>> = {
   snapshot: ["keys", "lists"],
   search: ["search"],
   messages: ["messages"],
+  scripts: ["scripts"],
 };
 
 /** One value of a quantity, with the names of the constants that have it. */
