@@ -34,8 +34,8 @@ import { requireGroup } from "./streams/group.ts";
 import { Stream } from "./streams/stream.ts";
 import type { ModuleRecord } from "../modules/module_type.ts";
 
-/** The bytes that are read for 1 of fuel: of a long or compressed string, of any part of a stream, and of the rest. */
-const BYTES_PER_FUEL = { string: 256, stream: 12, other: 32 };
+/** The bytes that are read for 1 of fuel: those that are only copied or expanded, and those that are decoded. */
+const BYTES_PER_FUEL = { copied: 256, decoded: 32 };
 /** The bytes of decoded items that become arguments for 1 of fuel. */
 const COPIED_BYTES_PER_FUEL = 1024;
 
@@ -84,17 +84,14 @@ function* moduleCalls(session: Session, key: string, input: Input): Steps<Args[]
  * may be far longer than the payload.
  */
 function meteredInput(session: Session, content: Uint8Array, isStream: boolean): Input {
-  const spend = (bytes: number, isString: boolean) => {
-    // A string of a stream is a node, which is decoded without a pause.
-    if (isStream) session.spend(bytes / BYTES_PER_FUEL.stream);
-    else if (isString) session.spend(bytes / BYTES_PER_FUEL.string, bytes);
-    else session.spend(bytes / BYTES_PER_FUEL.other);
-  };
+  const spendOnCopy = (bytes: number) => session.spend(bytes / BYTES_PER_FUEL.copied, bytes);
   const readAt = (position: number, length: number) => {
-    spend(length, length > WINDOW_BYTES);
+    // The reader of streams spends the fuel of its decoding itself.
+    if (isStream || length > WINDOW_BYTES) spendOnCopy(length);
+    else session.spend(length / BYTES_PER_FUEL.decoded);
     return content.subarray(position, position + length);
   };
-  return new Input(readAt, content.length, (bytes) => spend(bytes, true));
+  return new Input(readAt, content.length, spendOnCopy);
 }
 
 /** The commands that store the payload's value under an absent key. */
@@ -110,7 +107,7 @@ function* callsFor(
   const { content, version } = opened;
   const encodings = ENCODINGS[version >= FIRST_VALKEY_VERSION ? "VALKEY" : "REDIS"]!;
   const input = meteredInput(session, content, encodings.get(content[0]!)?.type === "stream");
-  const findings: Findings = { obstacle: undefined, consumers };
+  const findings: Findings = { obstacle: undefined, consumers, spend: session.spend };
   const calls: Args[] = [];
   try {
     const code = input.byte();

@@ -10,6 +10,8 @@ import { listpack } from "../../rdb/packed.ts";
 type Id = bigint;
 
 const ID_BYTES = 16;
+/** The fuel for a word of an entry, and for a record of a group or a producer. */
+const FUEL = { word: 0.3, record: 2 };
 
 /** When a consumer of a group was last seen and last active, in Unix time. */
 export interface ConsumerTimes {
@@ -20,6 +22,14 @@ export interface ConsumerTimes {
   readonly activeMs: number;
 }
 
+/** What a caller may learn of a stream beside its items. */
+export interface StreamObserver {
+  /** A list to which the reader adds the times of the consumers. */
+  readonly consumers?: ConsumerTimes[];
+  /** Is told the fuel of the decoding. An entry or a group may be very large, and is read without a yield. */
+  readonly spend?: (fuel: number) => void;
+}
+
 /**
  * Yields the items of a stream in an RDB file. It keeps in memory one node of entries, and the groups with their
  * pending entries.
@@ -27,7 +37,7 @@ export interface ConsumerTimes {
 export function* readStream(
   input: Input,
   type: number,
-  times?: ConsumerTimes[],
+  observer: StreamObserver,
 ): Generator<Item> {
   const entriesAt = input.position;
   for (let strings = 2 * input.length(); strings > 0; strings--) input.string();
@@ -39,13 +49,15 @@ export function* readStream(
     : [0n, 0n, length];
   const estimateRead = (id: Id) => {
     if (length === 0 || id === lastId) return BigInt(length);
-    const firstId = id < lastId ? firstIdAt(input, entriesAt) : undefined;
+    const firstId = id < lastId ? firstIdAt(input, entriesAt, observer) : undefined;
     return firstId === undefined || id > firstId ? UNKNOWN_COUNT : BigInt(id === firstId);
   };
   const groups: Item[][] = [];
-  for (let left = input.length(); left > 0; left--) groups.push(readGroup(input, type, estimateRead, times));
+  for (let left = input.length(); left > 0; left--) {
+    groups.push(readGroup(input, type, estimateRead, observer));
+  }
   if (new Set(groups.map(([group]) => group!.words[0])).size < groups.length) damaged("a group occurs twice");
-  const producers = type >= ValueType.StreamWithProducers ? readProducers(input) : [];
+  const producers = type >= ValueType.StreamWithProducers ? readProducers(input, observer) : [];
   for (const section of ["groups", "consumers", "pending"]) {
     for (const items of groups) yield* items.filter((item) => item.section === section);
   }
@@ -54,7 +66,7 @@ export function* readStream(
   input.position = entriesAt;
   let found = 0;
   let highest = 0n;
-  for (const { id, words } of readEntries(input)) {
+  for (const { id, words } of readEntries(input, observer)) {
     if (id <= highest) damaged("the IDs of a stream do not ascend");
     found = found + 1;
     highest = id;
@@ -70,17 +82,20 @@ export function* readStream(
   };
 }
 
-function* readEntries(input: Input): Generator<{ id: Id; words: string[] }, undefined> {
+function* readEntries(
+  input: Input,
+  observer: StreamObserver,
+): Generator<{ id: Id; words: string[] }, undefined> {
   for (let nodes = input.length(); nodes > 0; nodes--) {
-    yield* readNode(rawId(Input.of(input.string())), input.string());
+    yield* readNode(rawId(Input.of(input.string())), input.string(), observer);
   }
 }
 
 /** Returns the ID of the stream's first entry, and leaves the input's position where it was. */
-function firstIdAt(input: Input, entriesAt: number): Id | undefined {
+function firstIdAt(input: Input, entriesAt: number, observer: StreamObserver): Id | undefined {
   const { position } = input;
   input.position = entriesAt;
-  const id = readEntries(input).next().value?.id;
+  const id = readEntries(input, observer).next().value?.id;
   input.position = position;
   return id;
 }
@@ -89,9 +104,16 @@ function firstIdAt(input: Input, entriesAt: number): Id | undefined {
  * Yields the entries of one node of a stream. A node begins with two counts and the fields that its entries may share.
  * Their IDs are offsets from `base`.
  */
-function* readNode(base: Id, bytes: Uint8Array): Generator<{ id: Id; words: string[] }> {
+function* readNode(
+  base: Id,
+  bytes: Uint8Array,
+  observer: StreamObserver,
+): Generator<{ id: Id; words: string[] }> {
   const words = listpack(bytes);
-  const word = () => words.next().value ?? damaged("a node of a stream ends early");
+  const word = () => {
+    observer.spend?.(FUEL.word);
+    return words.next().value ?? damaged("a node of a stream ends early");
+  };
   const integer = () =>
     BigInt(/^-?\d{1,19}$/.exec(word())?.[0] ?? damaged("a node of a stream lacks a number"));
   const some = (count: bigint) => {
@@ -123,8 +145,9 @@ function readGroup(
   input: Input,
   type: number,
   estimateRead: (lastId: Id) => bigint,
-  times?: ConsumerTimes[],
+  observer: StreamObserver,
 ): Item[] {
+  observer.spend?.(FUEL.record);
   const name = input.word();
   const lastId = readId(input);
   const read = type >= ValueType.StreamWithCounters ? input.uint64() : estimateRead(lastId);
@@ -134,19 +157,24 @@ function readGroup(
   }];
   const pending = new Map<string, { readonly atMs: number; readonly deliveries: number }>();
   for (let left = input.length(); left > 0; left--) {
+    observer.spend?.(FUEL.record);
     pending.set(textOf(rawId(input)), { atMs: input.unsigned(8), deliveries: input.length() });
   }
   const readIds = () => {
     const ids: string[] = [];
-    for (let left = input.length(); left > 0; left--) ids.push(textOf(rawId(input)));
+    for (let left = input.length(); left > 0; left--) {
+      observer.spend?.(FUEL.record);
+      ids.push(textOf(rawId(input)));
+    }
     return ids;
   };
   const consumers = new Map<string, string>();
   for (let left = input.length(); left > 0; left--) {
+    observer.spend?.(FUEL.record);
     const consumer = input.word();
     const seenMs = readTime(input);
     const activeMs = type >= ValueType.StreamWithActiveTimes ? readTime(input) : seenMs;
-    times?.push({ group: name, name: consumer, seenMs, activeMs });
+    observer.consumers?.push({ group: name, name: consumer, seenMs, activeMs });
     items.push({ section: "consumers", words: [name, consumer] });
     for (const id of readIds()) consumers.set(id, consumer);
   }
@@ -163,11 +191,12 @@ function readGroup(
   return items;
 }
 
-function readProducers(input: Input): Item[] {
+function readProducers(input: Input, observer: StreamObserver): Item[] {
   const items = windowItems({ seconds: input.length(), count: input.length() });
   for (let producers = input.length(); producers > 0; producers--) {
     const producer = input.word();
     for (let ids = input.length(); ids > 0; ids--) {
+      observer.spend?.(FUEL.record);
       items.push({ section: "producers", words: [producer, input.word(), textOf(readId(input))] });
     }
   }

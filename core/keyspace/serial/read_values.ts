@@ -1,6 +1,6 @@
 /** Reads the value of a key in an RDB file, in any encoding. */
 
-import { type ConsumerTimes, readStream } from "./read_stream.ts";
+import { readStream, type StreamObserver } from "./read_stream.ts";
 import { type CollectionType, type Item, itemOfRecord } from "../transit/parts.ts";
 import { MODULE_TYPES } from "../modules/types.ts";
 import { doubleOf, formatDouble } from "../protocol/numbers.ts";
@@ -11,11 +11,9 @@ import { intset, listpack, type Words, ziplist, zipmap } from "../../rdb/packed.
 import { isModuleTypeName } from "../rows.ts";
 
 /** What reading a value from an RDB file has found besides its elements, such as a reason why kv cannot store it. */
-export interface Findings {
+export interface Findings extends StreamObserver {
   /** Why kv cannot store the key. */
   obstacle: string | undefined;
-  /** An optional list to which the reader adds the times of a stream's consumers. */
-  readonly consumers?: ConsumerTimes[];
 }
 
 export interface Encoding {
@@ -204,7 +202,7 @@ function skipArray(input: Input): string {
 function stream(code: number): [number, Encoding] {
   return [code, {
     type: "stream",
-    read: (input, { consumers }) => readStream(input, code, consumers),
+    read: (input, findings) => readStream(input, code, findings),
   }];
 }
 

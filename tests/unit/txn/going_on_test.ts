@@ -242,6 +242,18 @@ Deno.test("going on: DUMP and RESTORE of a large collection need no worker", asy
   assert(await w.call("lrange copy 0 -1") === elements.join(" "));
 });
 
+Deno.test("going on: RESTORE of a stream with many entries, or with a long value, needs no worker", async () => {
+  using w = await countingWorld();
+  const send = (...calls: string[][]) => w.run(w.connect().send("", { calls, multi: calls.length > 1 }));
+  await send(...Array.from({ length: 5000 }, (_, i) => ["xadd", "many", "*", "f", `${i}`.padEnd(400, ".")]));
+  await send(["xadd", "long", "*", "f", "x".repeat(2_000_000)]);
+  for (const key of ["many", "long"]) {
+    assertEquals(await send(["restore", "copy", "0", await w.call(`dump ${key}`), "replace"]), "OK");
+    assert(await w.call("xrange copy - +") === await w.call(`xrange ${key} - +`), key);
+  }
+  assertEquals(w.counts.workers, 0);
+});
+
 Deno.test("going on: a unit that publishes more than a record holds is staged without a worker", async () => {
   using w = await countingWorld();
   const listener = w.connect();
@@ -273,7 +285,7 @@ Deno.test("going on: work that grows with the input and cannot pause goes to a w
   const send = (...call: (string | string[])[]) => w.run(w.connect().send("", { calls: [call.flat()] }));
   const many = (word: string) => Array<string>(2 * MOVABLE_STEP_FUEL_MAX).fill(word);
   await w.call("json.set json $ 7; zadd set 1 a");
-  await send("xadd", "stream", "1-0", many("sixteen letters.").slice(0, MOVABLE_STEP_FUEL_MAX));
+  await send("xadd", "stream", "1-0", many("a"), many("b"));
   const payload = await w.call("dump stream");
   assertEquals([await send("json.get", "json", many("$")), w.counts.workers], ['{"$":[7]}', 1]);
   assertEquals([await send("zunion", `${many("set").length}`, many("set")), w.counts.workers], ["a", 2]);

@@ -110,7 +110,7 @@ export function* randomMembers<M extends { readonly name: string }>(
       return member;
     }),
   );
-  if (!withValues) return members.map(({ name }) => name);
+  if (!withValues) return yield* collected(members.values().map(({ name }) => name));
   const items: Reply[] = [];
   for (const member of members) {
     const pair = [member.name, spendOnRepeat(session, values!.of(member))];
