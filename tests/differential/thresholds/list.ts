@@ -19,6 +19,7 @@ import * as pace from "../../../core/keyspace/pace.ts";
 import * as collection from "../../../core/keyspace/redis/collection.ts";
 import * as candidates from "../../../core/keyspace/redis/geo/candidates.ts";
 import * as lists from "../../../core/keyspace/redis/lists/list.ts";
+import * as convert from "../../../core/keyspace/redis/scripting/convert.ts";
 import * as rounds from "../../../core/keyspace/redis/search/rounds.ts";
 import * as longEntry from "../../../core/keyspace/redis/streams/long_entry.ts";
 import * as strings from "../../../core/keyspace/redis/strings/value.ts";
@@ -302,6 +303,7 @@ export const THRESHOLDS: Record<Scope, Partial<Record<Quantity, Record<string, n
   },
   scripts: {
     replyBytes: {
+      PUSHED_AT_ONCE_BYTES_MAX: convert.AT_ONCE_BYTES_MAX, // It is handed to Lua in steps.
       slicedHeapBytesMax, // A script that holds it goes to a worker.
       LUA_HEAP_BYTES_MAX: machine.HEAP_BYTES_MAX, // It outgrows the Lua engine of the event loop.
     },

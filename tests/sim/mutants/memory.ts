@@ -28,8 +28,8 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
     [
       "a script cannot pause while it takes in a table",
       "keyspace/redis/scripting/convert.ts",
-      "lua.setItem(-2, i + 1);\n    if (lua.isDue) yield;",
-      "lua.setItem(-2, i + 1);",
+      "lua.set(-3);\n    if (lua.isDue) yield;",
+      "lua.set(-3);",
       "a script on a few MB begins again in a worker",
     ],
     [
@@ -38,6 +38,13 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
       "if (stepFuel > MOVABLE_STEP_FUEL_MAX) return true;",
       "",
       "the conversion is done twice",
+    ],
+    [
+      "an endless result stays on the event loop",
+      "keyspace/redis/scripting/runtime.ts",
+      "RESULT_FUEL_MAX = 600_000",
+      "RESULT_FUEL_MAX = 1_500_000",
+      "a table that holds itself fills the heap of all clients",
     ],
     [
       "a new library may work as long as a script",

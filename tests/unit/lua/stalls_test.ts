@@ -4,6 +4,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { Machine } from "../../../core/lua/machine.ts";
 import { Overlay } from "../../../core/txn/execution/overlay.ts";
+import { RunFuel, UNIT_FUEL_MAX } from "../../../core/txn/execution/run_fuel.ts";
 import { SlicedRun } from "../../../core/txn/execution/sliced_run.ts";
 import { WorkerPool } from "../../../core/txn/worker/pool.ts";
 import { world } from "../router/world.ts";
@@ -88,6 +89,7 @@ Deno.test("stalls: a script pauses while it takes in or returns a large table", 
   const items = Array.from({ length: 8000 }, (_, i) => `${i}`.padEnd(1000, "."));
   await send("rpush", "list", items);
   await send("hset", "hash", items);
+  await send("sadd", "set", items);
   let workers = 0;
   using _ = observe(WorkerPool.prototype, "take", () => workers++);
   const all = items.join(" ");
@@ -95,6 +97,8 @@ Deno.test("stalls: a script pauses while it takes in or returns a large table", 
     "return redis.call('lrange', 'list', 0, -1)": all,
     "return { 1, { redis.call('sort', 'list', 'by', 'nosort') }, 2 }": `1 ${all} 2`,
     "return #redis.call('hgetall', 'hash')": `${items.length}`,
+    "redis.setresp(3) return redis.call('hgetall', 'hash').map[redis.call('lindex', 'list', 0)]": items[1],
+    "redis.setresp(3) return redis.call('smembers', 'set').set[redis.call('lindex', 'list', -1)] and 1": "1",
     "return ARGV": all,
   };
   // Side by side, each script finds Lua's memory changed after a pause.
@@ -105,6 +109,7 @@ Deno.test("stalls: a script pauses while it takes in or returns a large table", 
   );
   const set = "local set = {} for _, item in ipairs(ARGV) do set[item] = true end return { set = set }";
   assertEquals((await send("eval", set, "0", items)).split(" ").sort(), items.toSorted());
+  assertEquals(await send("eval", "return #ARGV", "0", Array(20).fill("x".repeat(500_000))), "20");
   assertEquals(workers, 0);
 });
 
@@ -135,6 +140,18 @@ Deno.test("stalls: a result of very many empty tables is converted in slices", a
   using _ = observe(Machine.prototype, "image", () => images++);
   await send(16);
   assert(images > 10, `${images} pauses`);
+});
+
+Deno.test("stalls: a result that holds itself soon leaves the event loop", async () => {
+  await resetScripting();
+  const { connect, stage } = await world({ msn: 1 });
+  let workers = 0;
+  let fuel = 0;
+  using _ = intercept(WorkerPool.prototype, "take", () => void workers++);
+  using __ = observe(RunFuel.prototype, "endStep", ({ ofUnit }) => fuel = Math.max(fuel, ofUnit));
+  void connect().send("", { calls: [["eval", "local t = {} t[1] = t t[2] = t return t", "0"]] });
+  await stage.until("it asks for a worker", () => workers > 0);
+  assert(fuel < UNIT_FUEL_MAX / 2, `${fuel} fuel`);
 });
 
 Deno.test("stalls: a script that writes a key for each item of a very long reply goes to a worker early", async () => {

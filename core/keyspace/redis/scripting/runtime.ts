@@ -57,6 +57,8 @@ export interface Invocation {
 }
 
 const HASHED_BYTES_PER_FUEL = 512;
+/** About the fuel for converting a result that fills the largest heap of a script on the event loop. */
+const RESULT_FUEL_MAX = 600_000;
 
 let loading: Promise<void> | undefined;
 let loaded: Runtime | undefined;
@@ -239,15 +241,27 @@ function* pushCall(
   return isFunction ? 2 : 0;
 }
 
+/**
+ * Pops the result or the error of a script. A result with shared parts may be far larger than Lua's heap, or endless.
+ * It goes to a worker then.
+ */
 function* replyOf(
   lua: Lua,
   { isOk, place }: Ending,
   session: Session,
   { name }: Invocation,
 ): StackWork<Reply> {
-  if (isOk) return yield* popReply(lua, session.protocol);
-  const where = place === undefined ? "" : ` script: ${name}, on ${place}.`;
-  return { type: "error", text: trimLineEnds(errorText(lua) + where) };
+  if (!isOk) {
+    const where = place === undefined ? "" : ` script: ${name}, on ${place}.`;
+    return { type: "error", text: trimLineEnds(errorText(lua) + where) };
+  }
+  const fuelMax = session.spent() + RESULT_FUEL_MAX;
+  const steps = popReply(lua, session.protocol);
+  for (;; yield) {
+    const step = steps.next();
+    if (step.done) return step.value;
+    if (session.spent() > fuelMax) session.expect?.(Infinity);
+  }
 }
 
 function bytesOf(compiled: Script | Library): number {
