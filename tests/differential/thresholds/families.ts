@@ -28,12 +28,16 @@ export function elementsOf({ count, elementBytes }: Input): string[] {
   return Array.from({ length: count }, (_, i) => `${i * 7919 % 1_000_003}:`.padEnd(elementBytes, "x"));
 }
 
-/** The most bytes, and the most elements, in one command that only makes input. */
-const FILL = { bytes: 256 << 10, elements: 1000 };
+/**
+ * The bytes and the elements in one command that only makes input, unless that would take more than `commands`. Each
+ * command on a large set changes most of its pages, so the cost of modest ones would grow with the square of the input.
+ */
+const FILL = { bytes: 256 << 10, elements: 1000, commands: 8 };
 
-/** Returns commands of a modest size that add all elements. */
+/** Returns commands that add all elements. */
 function fill(start: string, elements: readonly string[], wordsOf = alone): Commands {
-  const step = Math.max(1, Math.min(FILL.elements, Math.floor(FILL.bytes / elements[0]!.length)));
+  const modest = Math.min(FILL.elements, Math.floor(FILL.bytes / elements[0]!.length));
+  const step = Math.max(modest, Math.ceil(elements.length / FILL.commands));
   return Array.from({ length: Math.ceil(elements.length / step) }, (_, n) => [
     ...start.split(" "),
     ...elements.slice(n * step, (n + 1) * step).flatMap((element, i) => wordsOf(element, n * step + i)),
