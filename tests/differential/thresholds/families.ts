@@ -32,7 +32,7 @@ export function elementsOf({ count, elementBytes }: Input): string[] {
  * The bytes and the elements in one command that only makes input, unless that would take more than `commands`. Each
  * command on a large set changes most of its pages, so the cost of modest ones would grow with the square of the input.
  */
-const FILL = { bytes: 256 << 10, elements: 1000, commands: 8 };
+const FILL = { bytes: 256 << 10, elements: 1000, commands: 2 };
 
 /** Returns commands that add all elements. */
 function fill(start: string, elements: readonly string[], wordsOf = alone): Commands {
@@ -80,6 +80,16 @@ const onString = on(
 );
 const onKeys = on((all) => fill("mset", all, named), lines("dbsize", "get k0"));
 const onPlaces = on((all) => fill("geoadd from", all, placed), lines("zrange to 0 -1 withscores"));
+
+/** What one read of a group asks for. kv delivers at most about twice that, where Redis has no limit. */
+const GROUP_READ = { entries: 100_000, bytes: 32 << 20 };
+
+/** Returns reads of a group that together deliver all elements. */
+function groupReads(elements: readonly string[]): Commands {
+  const count = Math.min(GROUP_READ.entries, Math.floor(GROUP_READ.bytes / elements[0]!.length));
+  const read = `xreadgroup group group reader count ${count} streams from >`;
+  return lines(...Array<string>(Math.ceil(elements.length / count)).fill(read));
+}
 
 function document(text: string): Trial {
   return {
@@ -175,9 +185,7 @@ export const FAMILIES: Readonly<Record<string, Readonly<Record<string, TrialOf>>
       after: lines("xrange to - +"),
     }),
     xrange: onStream("xrange from - +"),
-    xreadgroup: onStream(() =>
-      multi(lines("xgroup create from group 0", "xreadgroup group group reader streams from >"))
-    ),
+    xreadgroup: onStream((all) => multi([...lines("xgroup create from group 0"), ...groupReads(all)])),
     xdel: onStream((all) => [["xdel", "from", ...all.map((_, i) => `${i + 1}-0`)]]),
     xtrim: onStream("xtrim from maxlen 1"),
     copy: onStream("copy from to"),
