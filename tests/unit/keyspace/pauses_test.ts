@@ -54,9 +54,9 @@ Deno.test("pauses: a BITFIELD of many operations takes many steps", () => {
   assert(longestShare({ commands: [["bitfield", "bits", ...operations.flat()]] }) <= STEP_SHARE_MAX);
 });
 
-Deno.test("pauses: a script reads a long range in steps, and takes only the reply in one", async () => {
+Deno.test("pauses: a script reads a long range in steps, and takes in its reply in steps", async () => {
   await resetScripting();
   const { before } = FAMILIES.lists!.lrange!(elementsOf({ count: 1000, elementBytes: 3000 }));
   const commands = [["eval", "return #redis.call('lrange', 'from', 0, -1)", "0"]];
-  assert(longestShare({ before: before!, commands }) < 0.6);
+  assert(longestShare({ before: before!, commands }) <= STEP_SHARE_MAX);
 });
