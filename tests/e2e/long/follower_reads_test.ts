@@ -89,7 +89,7 @@ Deno.test(
     await writeAndRead(peers, first, last);
     assertEquals(await localReads(peers, last), 0);
     const { out } = await peers.kv("config", "reads");
-    assertMatch(out, new RegExp(`^reads +leased +${last.place.address}:\\d+$`, "m"));
+    assertMatch(out, new RegExp(`^reads +confirmed +${last.place.address}:\\d+$`, "m"));
     assertNotMatch(out + (await peers.kv("status")).out, /must match|differs/);
   },
 );
