@@ -2,6 +2,7 @@
 
 import { degraded, type Finding } from "./finding.ts";
 import type { ClusterView } from "./cluster_view.ts";
+import { overloadAdvice } from "./links.ts";
 import { readOnlySlots } from "./slots.ts";
 import { duration, size } from "../platform/quantities.ts";
 import { placementOf } from "../ring/placement.ts";
@@ -13,7 +14,7 @@ type Cause = Straggling | "full-disk";
 
 interface Wording {
   readonly symptom: (reply: Partial<StatusReply>) => string;
-  readonly remedy: string;
+  readonly remedy: (reply: Partial<StatusReply>) => string;
   /** When the node returns. */
   readonly returns: string;
 }
@@ -28,23 +29,25 @@ interface Backlog {
 const WORDINGS: Readonly<Record<Cause, Wording>> = {
   "full-disk": {
     symptom: ({ refusesWrites }) => `a full disk${refusesWrites ? `: ${refusesWrites}` : ""}`,
-    remedy: "free space on that disk or enlarge it, to a quarter more than reserveBytes",
+    remedy: () => "free space on that disk or enlarge it, to a quarter more than reserveBytes",
     returns: "10 to 80 s after its disk has recovered",
   },
   "slow-disk": {
     symptom: ({ syncMs = 0 }) => `a slow disk: an fsync now takes ${duration(syncMs)}`,
-    remedy: "find out what else uses that disk, or replace it",
+    remedy: () => "find out what else uses that disk, or replace it",
     returns: "10 to 80 s after its disk has recovered",
   },
   "slow-cpu": {
     symptom: () => "a slow CPU: it got far less CPU time than the other replicas",
-    remedy: "raise its CPU limit, or find out what else runs on that machine, and whether it swaps",
+    remedy: () => "raise its CPU limit, or find out what else runs on that machine, and whether it swaps",
     returns: "10 to 90 s after it has got enough CPU time",
   },
   "slow-link": {
     symptom: () => "a slow network: its messages took far longer than those between the other replicas",
-    remedy: "check the latency, bandwidth and packet loss between that machine and the others. " +
-      "If it is meant to be so far away, set stragglers to stay",
+    remedy: (reply) =>
+      overloadAdvice(reply) ??
+        "check the latency, bandwidth and packet loss between that machine and the others. " +
+          "If it is meant to be so far away, set stragglers to stay",
     returns: "10 to 80 s after its network has recovered",
   },
 };
@@ -58,14 +61,13 @@ export function asideFor(cause: Cause): (view: ClusterView) => Finding[] {
   return (view) =>
     membersOf(view.ring).filter(({ ref, unfit }) =>
       unfit === cause && view.isAlive(ref) && !isExplained(view, ref)
-    ).map(({ ref }) =>
-      degraded(
-        `${view.nameOf(ref)} has stepped aside for ${symptom(view.replyOf(ref) ?? {})}. ${
-          effectOf(view, ref)
-        }`,
-        `${remedy}. The node returns by itself, ${returns}`,
-      )
-    );
+    ).map(({ ref }) => {
+      const reply = view.replyOf(ref) ?? {};
+      return degraded(
+        `${view.nameOf(ref)} has stepped aside for ${symptom(reply)}. ${effectOf(view, ref)}`,
+        `${remedy(reply)}. The node returns by itself, ${returns}`,
+      );
+    });
 }
 
 function effectOf(view: ClusterView, ref: NodeRef): string {

@@ -5,9 +5,17 @@ import type { ClusterView } from "./cluster_view.ts";
 import type { Address } from "../platform/ports.ts";
 import { duration } from "../platform/quantities.ts";
 import { addressOf, membersOf } from "../ring/ring.ts";
+import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
-/** The length of a stall after which a process may take its peers for silent, although the network works. */
+/** The length of a stall after which a process may seem cut off or slow to reach, although the network works. */
 const OVERLOAD_PAUSE_MS = 1000;
+
+/** The advice for a node whose own stalls may explain what looks like a fault of the network; undefined for any other. */
+export function overloadAdvice({ longestPauseMs = 0 }: Partial<StatusReply>): string | undefined {
+  if (longestPauseMs < OVERLOAD_PAUSE_MS) return undefined;
+  const stall = duration(longestPauseMs);
+  return `check its CPU and memory, since it has stalled for ${stall}, and then its network`;
+}
 
 /** The nodes that answer the status, but reach few of the others, although those answer too. */
 export function cutOffNodes(view: ClusterView): Finding[] {
@@ -19,11 +27,7 @@ export function cutOffNodes(view: ClusterView): Finding[] {
   return view.servers.flatMap(({ address, reply }) => {
     // A former member takes its former peers for silent.
     if (!reply?.links?.isCutOff || !members.some(({ ref }) => ref.id === reply.node?.id)) return [];
-    const todo = reply.longestPauseMs < OVERLOAD_PAUSE_MS
-      ? "repair the network or the firewall of that machine"
-      : `check its CPU and memory, since it has stalled for ${
-        duration(reply.longestPauseMs)
-      }, and then its network`;
+    const todo = overloadAdvice(reply) ?? "repair the network or the firewall of that machine";
     return degraded(`the ${noun} ${address} is cut off: it cannot reach most other ${noun}s`, todo);
   });
 }

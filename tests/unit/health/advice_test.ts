@@ -1,4 +1,4 @@
-/** The status of a cluster in Kubernetes, in its transition to TLS, and with settings that differ. */
+/** The status of a cluster in Kubernetes, in its transition to TLS, with settings that differ, and with a slow node. */
 
 import { assert, assertEquals, assertMatch, assertNotMatch } from "@std/assert";
 import { healthOf } from "../../../core/health/health.ts";
@@ -164,4 +164,14 @@ Deno.test("status: a maxmemory that a load has lifted gets a note", () => {
   };
   assertMatch(notesWith(0, 2 ** 30), /has lifted the maxmemory of 1/);
   assertEquals([notesWith(0), notesWith(2 ** 31, 2 ** 30)], ["", ""]);
+});
+
+Deno.test("a node that is slow to reach, and has stalled itself, has its CPU checked before its network", () => {
+  const told = new Told();
+  const standbys = told.ring.standbys.map((member) => ({ ...member, unfit: "slow-link" as const }));
+  told.ring = { ...told.ring, standbys };
+  const advice = () => health(told).problems.find(({ what }) => what.includes("a slow network"))!.todo;
+  assertMatch(advice(), /^check the latency/);
+  tell(told, (id) => ({ longestPauseMs: id === "s" ? 2000 : 0 }));
+  assertMatch(advice(), /^check its CPU and memory, since it has stalled for 2 s, and then its network\. /);
 });
