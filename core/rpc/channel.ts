@@ -58,7 +58,7 @@ export class Channel {
   #repliedAtMs = -Infinity;
   /** Whether the channel closes when its last call ends. */
   #closing = false;
-  /** The protocol of the server on the latest gRPC connection; undefined until it has sent something. */
+  /** The protocol of the server on the latest gRPC connection that has received something, or has ended. */
   #met: ServerProtocol | undefined;
 
   constructor(readonly address: Address, options: CallerOptions) {

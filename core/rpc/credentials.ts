@@ -14,8 +14,9 @@ import { TLS_HANDSHAKE_TIMEOUT_MS } from "./messages.ts";
 const HTTP2_HANDSHAKE_TIMEOUT_MS = 2000;
 
 /**
- * Learns which protocol the server of the latest connection speaks. It gets undefined when a connection begins. Node
- * reads the socket natively, so there it gets nothing else.
+ * Learns which protocol the server speaks. It gets undefined when a connection has ended without a byte from the server.
+ * Until then, grpc-js reports the failure of the connection before. Node reads the socket natively, so there it gets
+ * nothing but undefined.
  */
 type ProtocolListener = (protocol: ServerProtocol | undefined) => void;
 
@@ -61,7 +62,8 @@ async function connectGuarded(
   socket: Socket,
   met: ProtocolListener,
 ): Promise<experimental.SecureConnectResult> {
-  met(undefined);
+  let protocol: ServerProtocol | undefined;
+  socket.prependOnceListener("close", () => met(protocol));
   let cancel = () => {};
   const result = await new Promise<experimental.SecureConnectResult>((resolve, reject) => {
     const problem = `connected, but no TLS handshake within ${TLS_HANDSHAKE_TIMEOUT_MS} ms`;
@@ -74,7 +76,7 @@ async function connectGuarded(
     if (session === undefined) return;
     result.socket.off("newListener", guardOnce);
     // `once` would make the socket flow before the session reads it.
-    result.socket.prependOnceListener("data", (first: Buffer) => met(protocolOf(first)));
+    result.socket.prependOnceListener("data", (first: Buffer) => met(protocol = protocolOf(first)));
     guardSession(session);
   };
   result.socket.on("newListener", guardOnce);

@@ -22227,7 +22227,8 @@ var GuardedCredentials = class extends import_grpc_js.ChannelCredentials {
   }
 };
 async function connectGuarded(connector, socket, met) {
-  met(void 0);
+  let protocol;
+  socket.prependOnceListener("close", () => met(protocol));
   let cancel = () => {
   };
   const result = await new Promise((resolve, reject) => {
@@ -22239,7 +22240,7 @@ async function connectGuarded(connector, socket, met) {
     const session = sessionOf(result.socket);
     if (session === void 0) return;
     result.socket.off("newListener", guardOnce);
-    result.socket.prependOnceListener("data", (first) => met(protocolOf(first)));
+    result.socket.prependOnceListener("data", (first) => met(protocol = protocolOf(first)));
     guardSession(session);
   };
   result.socket.on("newListener", guardOnce);
@@ -22609,7 +22610,7 @@ var Channel = class {
   #repliedAtMs;
   /** Whether the channel closes when its last call ends. */
   #closing;
-  /** The protocol of the server on the latest gRPC connection; undefined until it has sent something. */
+  /** The protocol of the server on the latest gRPC connection that has received something, or has ended. */
   #met;
   constructor(address, options) {
     this.address = address;

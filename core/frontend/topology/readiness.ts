@@ -19,8 +19,10 @@ export class Readiness {
   #checking: Promise<boolean> | undefined;
   /** The owner that has answered last. It is asked first, so that a probe is usually one call. */
   #lastOwner: Address | undefined;
-  /** Whether a wrong port or a mismatch of TLS is still to be logged. That ends once it is, or an owner has answered. */
+  /** Whether a wrong port or a mismatch of TLS is worth logging. That ends once an owner has answered. */
   #mayBeMisdirected = true;
+  /** The mismatches that are logged. A later connection may tell more than the first, so there can be several. */
+  readonly #logged = new Set<string>();
 
   /** Creates the check. `transport` needs no identity, and is closed with this object. */
   constructor(
@@ -60,8 +62,8 @@ export class Readiness {
     const causes: unknown[] = error instanceof AggregateError ? error.errors : [(error as Error).cause];
     const mismatch = causes.filter((cause) => cause instanceof UnreachableError)
       .find(({ isTlsMismatch, isWrongPort }) => isTlsMismatch || isWrongPort);
-    if (mismatch === undefined) return;
-    this.#mayBeMisdirected = false;
+    if (mismatch === undefined || this.#logged.has(mismatch.message)) return;
+    this.#logged.add(mismatch.message);
     this.log("warn", mismatch.message, {});
   }
 

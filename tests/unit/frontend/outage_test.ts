@@ -3,6 +3,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { Machines } from "./machines_world.ts";
 import { Readiness } from "../../../core/frontend/topology/readiness.ts";
+import { UnreachableError } from "../../../core/platform/errors.ts";
 import type { Transport } from "../../../core/platform/ports.ts";
 import { HealthCheckResponse_ServingStatus as ServingStatus } from "../../../proto/gen/grpc/health/v1/health.ts";
 
@@ -38,6 +39,21 @@ Deno.test("outage: health checks fail after the timeout, although standbys answe
   assertMatch(await ask("HELLO 3", "SUBSCRIBE news", "PING"), / news :1 -TRYAGAIN /);
   machines.failOver();
   assertEquals(await ask("PING"), "+PONG");
+});
+
+Deno.test("outage: each cause of a mismatch is logged once, so a vague one does not hide the exact one", async () => {
+  const causes = [
+    new UnreachableError("it closes the connection", { isWrongPort: true }),
+    new UnreachableError("no reply in time"),
+    new UnreachableError("it uses TLS", { isTlsMismatch: true }),
+  ];
+  const failures = [...causes, ...causes];
+  const transport = { call: () => Promise.reject(failures.shift()) } as unknown as Transport;
+  const logged: string[] = [];
+  const accounts = { ring: () => Promise.resolve(undefined) };
+  const readiness = new Readiness(accounts, ["10.0.0.1:9666"], transport, (_, line) => logged.push(line));
+  while (failures.length > 0) assertEquals(await readiness.reachesOwner(), false);
+  assertEquals(logged, ["it closes the connection", "it uses TLS"]);
 });
 
 Deno.test("outage: short failures do not add up, and a hang of the front end itself is none", async () => {

@@ -5,9 +5,9 @@ import { Client, credentials, Metadata, type ServiceError, status as Status } fr
 import { assert, assertEquals, assertMatch, assertStrictEquals, assertStringIncludes } from "@std/assert";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import { createServer } from "node:net";
+import { createServer, type Socket } from "node:net";
 import { ExitCode } from "../../../commands/framework/command.ts";
-import { type ErrorCode, KvError, UnreachableError } from "../../../core/platform/errors.ts";
+import { type ErrorCode, KvError, messageOf, UnreachableError } from "../../../core/platform/errors.ts";
 import type { Method } from "../../../core/platform/ports.ts";
 import {
   asKvError,
@@ -296,6 +296,32 @@ Deno.test("rpc errors: a server of another protocol is named only while a connec
   client.close();
   const dropped = { code: Status.UNAVAILABLE, details: "Connection dropped" };
   assertEquals((errorFromStatus(dropped, address, "redis") as UnreachableError).absence, undefined);
+});
+
+Deno.test("rpc errors: a server of another protocol is still named while the next connection waits for it", async () => {
+  const sockets: Socket[] = [];
+  const server = createServer((socket) => {
+    if (sockets.push(socket.on("error", () => {}).resume()) === 1) socket.end("-ERR unknown command\r\n");
+  });
+  const address = await listenAt(server, "127.0.0.1:0");
+  const client = newTransport();
+  const failure = () => client.call(address, kv.get, key("a"), 60_000).then(() => "", messageOf);
+  try {
+    assertMatch(await failure(), /that is a Redis port/);
+    await settles("the second connection", () => assert(sockets[1]?.bytesRead));
+    assertMatch(await failure(), /that is a Redis port|no reply within/);
+    // A connection that has ended without a word replaces what the earlier one has met.
+    server.on("connection", (socket) => socket.end());
+    sockets[1]!.end();
+    await settles(
+      "a silent end",
+      async () => assertMatch(await failure(), /may be the port of another service/),
+    );
+  } finally {
+    client.close();
+    for (const socket of sockets) socket.destroy();
+    await new Promise((resolve) => server.close(resolve));
+  }
 });
 
 Deno.test("rpc errors: a detail that cannot be read counts as none", () => {
