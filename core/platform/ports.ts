@@ -96,7 +96,10 @@ export interface Clock {
   recentMs(): number;
   /** Milliseconds since 1970; may jump. For identifiers and for people, never for decisions. */
   wallMs(): number;
-  /** Calls `fire` once, no earlier than `delayMs` from now. */
+  /**
+   * Calls `fire` once, no earlier than `delayMs` from now. Work that goes on after a delay of 0, again and again, lets the
+   * event loop poll its sockets every few milliseconds.
+   */
   after(delayMs: number, fire: () => void): Cancel;
   /** Calls `fire` at the end of this turn of the event loop, when all sockets that were ready have been read. */
   afterTurn(fire: () => void): void;

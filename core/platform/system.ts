@@ -6,6 +6,7 @@ import type { Cancel, Clock, Log, LogLevel, Random } from "./ports.ts";
 import { SliceQueue } from "./slice_queue.ts";
 import { printable } from "./text.ts";
 import { withoutUserData } from "./user_data.ts";
+import { ZeroTimers } from "./zero_timers.ts";
 
 /**
  * The longest delay of the runtime's timers. One with a longer delay would fire at once, so longer delays are a chain
@@ -81,9 +82,9 @@ function clockWith(setTimer: Clock["after"]): Clock {
       return latest.nowMs;
     },
     wallMs: () => Date.now(),
-    after,
+    after: (delayMs, fire) => delayMs === 0 ? zeroTimers.add(fire) : after(delayMs, fire),
     afterTurn: (fire) => void setImmediate(fire),
-    sleep: (delayMs) => new Promise((resolve) => after(delayMs, resolve)),
+    sleep: (delayMs) => new Promise((resolve) => clock.after(delayMs, resolve)),
     inSlice: (fire) => slices.add(fire),
     nextSlice: () => new Promise((resolve) => slices.add(resolve)),
     every(periodMs, fire) {
@@ -96,6 +97,7 @@ function clockWith(setTimer: Clock["after"]): Clock {
     },
   };
   const slices = new SliceQueue(clock);
+  const zeroTimers = new ZeroTimers({ ...clock, after });
   return clock;
 }
 

@@ -292,6 +292,42 @@ function withoutUserData(text) {
   return isHidden ? text.replace(/(?<!\w)'.*'/s, REDACTED) : text;
 }
 
+// core/platform/zero_timers.ts
+var UNPOLLED_MS_MAX = 10;
+var ZeroTimers = class {
+  clock;
+  /** The timers that wait for the next poll; undefined if none is arranged. */
+  #held;
+  #polledMs;
+  /** `clock.after` must be the runtime's own timer. */
+  constructor(clock) {
+    this.clock = clock;
+    this.#polledMs = -Infinity;
+  }
+  add(fire) {
+    const { clock } = this;
+    const mayPass = this.#held === void 0 && clock.monotonicMs() - this.#polledMs < UNPOLLED_MS_MAX;
+    if (mayPass) return clock.after(0, fire);
+    const held = this.#held ??= this.#arrangePoll();
+    const timer = {
+      fire
+    };
+    held.add(timer);
+    return () => void held.delete(timer);
+  }
+  #arrangePoll() {
+    const { clock } = this;
+    const held = /* @__PURE__ */ new Set();
+    const release = () => {
+      this.#held = void 0;
+      this.#polledMs = clock.monotonicMs();
+      for (const timer of held) clock.afterTurn(() => held.delete(timer) && timer.fire());
+    };
+    clock.afterTurn(() => clock.after(POLL_MS, release));
+    return held;
+  }
+};
+
 // core/platform/system.ts
 var TIMER_MS_MAX = 2 ** 31 - 1;
 var systemClock = clockWith((delayMs, fire) => {
@@ -349,9 +385,9 @@ function clockWith(setTimer) {
       return latest.nowMs;
     },
     wallMs: () => Date.now(),
-    after,
+    after: (delayMs, fire) => delayMs === 0 ? zeroTimers.add(fire) : after(delayMs, fire),
     afterTurn: (fire) => void setImmediate(fire),
-    sleep: (delayMs) => new Promise((resolve) => after(delayMs, resolve)),
+    sleep: (delayMs) => new Promise((resolve) => clock.after(delayMs, resolve)),
     inSlice: (fire) => slices.add(fire),
     nextSlice: () => new Promise((resolve) => slices.add(resolve)),
     every(periodMs, fire) {
@@ -368,6 +404,10 @@ function clockWith(setTimer) {
     }
   };
   const slices = new SliceQueue(clock);
+  const zeroTimers = new ZeroTimers({
+    ...clock,
+    after
+  });
   return clock;
 }
 var systemRandom = {

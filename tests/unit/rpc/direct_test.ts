@@ -208,3 +208,39 @@ Deno.test("direct: a backlog on one stream does not starve another", async () =>
   await server.close();
   assert(messages < 25, `${messages} messages went first`);
 });
+
+for (const streams of [1, 3]) {
+  Deno.test(`direct: a new connection is heard during the backlogs of ${streams} streams whose work runs in microtasks`, async () => {
+    const client = newTransport();
+    const waits: number[] = [];
+    let taken = 0;
+    const work = () => {
+      taken++;
+      for (const untilMs = performance.now() + 3; performance.now() < untilMs;);
+    };
+    const server = await newTransport().listen(
+      "127.0.0.1:0",
+      (services) =>
+        services.stream(kv.operate, (replies) => ({
+          message({ lowestUnfinished: id }) {
+            if (id === 1) return void replies.send({ replies: [], nodeId: "" });
+            if (waits.length === 3) return;
+            work();
+            queueMicrotask(work);
+          },
+          closed() {},
+        })),
+    );
+    const greedy = Array.from({ length: streams }, () => operate(client, server.address));
+    await Promise.all(greedy.map(({ answered }) => answered));
+    for (const { stream } of greedy) for (let i = 0; i < 1000; i++) stream.send(batch(2));
+    while (waits.length < 3) {
+      const before = taken;
+      await operate(client, server.address).answered;
+      waits.push((taken - before) / streams);
+    }
+    client.close();
+    await server.close();
+    assert(Math.max(...waits) < 50, `${waits} steps of each stream went first`);
+  });
+}
