@@ -21,7 +21,7 @@ import { guarded } from "./credentials.ts";
 import { DirectOrGrpc } from "./direct_client.ts";
 import { DETAILS_KEY, errorFromStatus, Status, transportClosed } from "./errors.ts";
 import { DIRECT_PATHS } from "./frames.ts";
-import { asBytes, OPEN_TIMEOUT_MS, routing } from "./messages.ts";
+import { asBytes, OPEN_TIMEOUT_MS, routing, TLS_HANDSHAKE_TIMEOUT_MS } from "./messages.ts";
 import { type CallerOptions, channelOptions, presentToken, SLOW_KEEPALIVE } from "./options.ts";
 import { type ClientListener, grpcSender, type Wire } from "./wire.ts";
 
@@ -56,6 +56,8 @@ export class Channel {
   /** When the oldest request since the last reply was sent; undefined if there is none. */
   #waitingSinceMs: number | undefined;
   #repliedAtMs = -Infinity;
+  /** Until this time a new gRPC connection is left to its handshakes, or to its first reply. */
+  #sparedUntilMs = -Infinity;
   /** Whether the channel closes when its last call ends. */
   #closing = false;
   /** The protocol of the server on the latest gRPC connection that has received something, or has ended. */
@@ -66,13 +68,22 @@ export class Channel {
     this.#options = options;
     this.clock = clock;
     const settings = { ...channelOptions(keepalive), ...CLIENT_OPTIONS };
-    const secured = guarded(credentialsOf(certificates), (protocol) => this.#met = protocol);
+    const secured = guarded(credentialsOf(certificates), {
+      connected: () => this.#sparedUntilMs = clock.monotonicMs() + TLS_HANDSHAKE_TIMEOUT_MS,
+      established: () => this.#sparedUntilMs = clock.monotonicMs() + OPEN_TIMEOUT_MS,
+      closed: () => this.#sparedUntilMs = -Infinity,
+      met: (protocol) => this.#met = protocol,
+    });
     this.#client = new Client(grpcTarget(address), secured, settings);
   }
 
-  /** Whether no reply has come for so long that a new connection may bring one sooner. */
+  /**
+   * Whether no reply has come for so long that a new connection may bring one sooner. One that has just been accepted
+   * shows that the network works. One of the two processes is slow then, and further handshakes would keep it so.
+   */
   get isStuck(): boolean {
-    return this.clock.monotonicMs() - (this.#waitingSinceMs ?? Infinity) >= OPEN_TIMEOUT_MS;
+    const nowMs = this.clock.monotonicMs();
+    return nowMs >= this.#sparedUntilMs && nowMs - (this.#waitingSinceMs ?? Infinity) >= OPEN_TIMEOUT_MS;
   }
 
   /**

@@ -11,28 +11,37 @@ import { systemClock } from "../platform/system.ts";
 import { deferClose } from "./defer_close.ts";
 import { TLS_HANDSHAKE_TIMEOUT_MS } from "./messages.ts";
 
+/**
+ * The timeout of the HTTP/2 handshake without TLS. After a TLS handshake the server is known to run, and a new connection
+ * would cost it another one. So it then gets as long as for that.
+ */
 const HTTP2_HANDSHAKE_TIMEOUT_MS = 2000;
 
-/**
- * Learns which protocol the server speaks. It gets undefined when a connection has ended without a byte from the server.
- * Until then, grpc-js reports the failure of the connection before. Node reads the socket natively, so there it gets
- * nothing but undefined.
- */
-type ProtocolListener = (protocol: ServerProtocol | undefined) => void;
+/** Follows the connections of a channel. */
+export interface ConnectionListener {
+  /** Called when the server's kernel has accepted a connection, so that the handshakes begin. */
+  connected(): void;
+  /** Called when the handshakes have succeeded. */
+  established(): void;
+  closed(): void;
+  /**
+   * Learns which protocol the server speaks. It gets undefined when a connection has ended without a byte from the
+   * server. Until then, grpc-js reports the failure of the connection before. Node reads the socket natively, so there
+   * it gets nothing but undefined.
+   */
+  met(protocol: ServerProtocol | undefined): void;
+}
 
 /**
  * Wraps gRPC credentials so that the TLS and the HTTP/2 handshake each have a timeout, and applies {@link deferClose}.
  * grpc-js waits for a handshake without limit, and the kernel accepts connections for a frozen server too.
  */
-export function guarded(
-  credentials: ChannelCredentials,
-  met: ProtocolListener = () => {},
-): ChannelCredentials {
-  return new GuardedCredentials(credentials, met);
+export function guarded(credentials: ChannelCredentials, listener?: ConnectionListener): ChannelCredentials {
+  return new GuardedCredentials(credentials, listener);
 }
 
 class GuardedCredentials extends ChannelCredentials {
-  constructor(private readonly inner: ChannelCredentials, private readonly met: ProtocolListener) {
+  constructor(private readonly inner: ChannelCredentials, private readonly listener?: ConnectionListener) {
     super();
   }
 
@@ -49,7 +58,7 @@ class GuardedCredentials extends ChannelCredentials {
   ): experimental.SecureConnector {
     const connector = this.inner._createSecureConnector(...args);
     return {
-      connect: (socket) => connectGuarded(connector, socket, this.met),
+      connect: (socket) => connectGuarded(connector, socket, this.listener),
       waitForReady: () => connector.waitForReady(),
       getCallCredentials: () => connector.getCallCredentials(),
       destroy: () => connector.destroy(),
@@ -60,10 +69,14 @@ class GuardedCredentials extends ChannelCredentials {
 async function connectGuarded(
   connector: experimental.SecureConnector,
   socket: Socket,
-  met: ProtocolListener,
+  listener: ConnectionListener | undefined,
 ): Promise<experimental.SecureConnectResult> {
   let protocol: ServerProtocol | undefined;
-  socket.prependOnceListener("close", () => met(protocol));
+  listener?.connected();
+  socket.prependOnceListener("close", () => {
+    listener?.met(protocol);
+    listener?.closed();
+  });
   let cancel = () => {};
   const result = await new Promise<experimental.SecureConnectResult>((resolve, reject) => {
     const problem = `connected, but no TLS handshake within ${TLS_HANDSHAKE_TIMEOUT_MS} ms`;
@@ -76,16 +89,17 @@ async function connectGuarded(
     if (session === undefined) return;
     result.socket.off("newListener", guardOnce);
     // `once` would make the socket flow before the session reads it.
-    result.socket.prependOnceListener("data", (first: Buffer) => met(protocol = protocolOf(first)));
-    guardSession(session);
+    result.socket.prependOnceListener("data", (first: Buffer) => listener?.met(protocol = protocolOf(first)));
+    session.once("remoteSettings", () => listener?.established());
+    guardSession(session, result.secure ? TLS_HANDSHAKE_TIMEOUT_MS : HTTP2_HANDSHAKE_TIMEOUT_MS);
   };
   result.socket.on("newListener", guardOnce);
   return result;
 }
 
-function guardSession(session: Http2Session): void {
-  const cancel = systemClock.after(HTTP2_HANDSHAKE_TIMEOUT_MS, () => {
-    session.destroy(new Error(`connected, but no reply within ${HTTP2_HANDSHAKE_TIMEOUT_MS} ms`));
+function guardSession(session: Http2Session, timeoutMs: number): void {
+  const cancel = systemClock.after(timeoutMs, () => {
+    session.destroy(new Error(`connected, but no reply within ${timeoutMs} ms`));
   });
   deferClose(session).once("remoteSettings", cancel).once("close", cancel);
 }

@@ -22240,15 +22240,14 @@ function deferClose(session) {
 
 // core/rpc/credentials.ts
 var HTTP2_HANDSHAKE_TIMEOUT_MS = 2e3;
-function guarded(credentials2, met = () => {
-}) {
-  return new GuardedCredentials(credentials2, met);
+function guarded(credentials2, listener) {
+  return new GuardedCredentials(credentials2, listener);
 }
 var GuardedCredentials = class extends import_grpc_js.ChannelCredentials {
   inner;
-  met;
-  constructor(inner, met) {
-    super(), this.inner = inner, this.met = met;
+  listener;
+  constructor(inner, listener) {
+    super(), this.inner = inner, this.listener = listener;
   }
   _isSecure() {
     return this.inner._isSecure();
@@ -22259,16 +22258,20 @@ var GuardedCredentials = class extends import_grpc_js.ChannelCredentials {
   _createSecureConnector(...args) {
     const connector = this.inner._createSecureConnector(...args);
     return {
-      connect: (socket) => connectGuarded(connector, socket, this.met),
+      connect: (socket) => connectGuarded(connector, socket, this.listener),
       waitForReady: () => connector.waitForReady(),
       getCallCredentials: () => connector.getCallCredentials(),
       destroy: () => connector.destroy()
     };
   }
 };
-async function connectGuarded(connector, socket, met) {
+async function connectGuarded(connector, socket, listener) {
   let protocol;
-  socket.prependOnceListener("close", () => met(protocol));
+  listener?.connected();
+  socket.prependOnceListener("close", () => {
+    listener?.met(protocol);
+    listener?.closed();
+  });
   let cancel = () => {
   };
   const result = await new Promise((resolve, reject) => {
@@ -22280,15 +22283,16 @@ async function connectGuarded(connector, socket, met) {
     const session = sessionOf(result.socket);
     if (session === void 0) return;
     result.socket.off("newListener", guardOnce);
-    result.socket.prependOnceListener("data", (first) => met(protocol = protocolOf(first)));
-    guardSession(session);
+    result.socket.prependOnceListener("data", (first) => listener?.met(protocol = protocolOf(first)));
+    session.once("remoteSettings", () => listener?.established());
+    guardSession(session, result.secure ? TLS_HANDSHAKE_TIMEOUT_MS : HTTP2_HANDSHAKE_TIMEOUT_MS);
   };
   result.socket.on("newListener", guardOnce);
   return result;
 }
-function guardSession(session) {
-  const cancel = systemClock.after(HTTP2_HANDSHAKE_TIMEOUT_MS, () => {
-    session.destroy(new Error(`connected, but no reply within ${HTTP2_HANDSHAKE_TIMEOUT_MS} ms`));
+function guardSession(session, timeoutMs) {
+  const cancel = systemClock.after(timeoutMs, () => {
+    session.destroy(new Error(`connected, but no reply within ${timeoutMs} ms`));
   });
   deferClose(session).once("remoteSettings", cancel).once("close", cancel);
 }
@@ -22648,6 +22652,8 @@ var Channel = class {
   /** When the oldest request since the last reply was sent; undefined if there is none. */
   #waitingSinceMs;
   #repliedAtMs;
+  /** Until this time a new gRPC connection is left to its handshakes, or to its first reply. */
+  #sparedUntilMs;
   /** Whether the channel closes when its last call ends. */
   #closing;
   /** The protocol of the server on the latest gRPC connection that has received something, or has ended. */
@@ -22656,6 +22662,7 @@ var Channel = class {
     this.address = address;
     this.#calls = /* @__PURE__ */ new Set();
     this.#repliedAtMs = -Infinity;
+    this.#sparedUntilMs = -Infinity;
     this.#closing = false;
     const { clock, keepalive = SLOW_KEEPALIVE, certificates } = options;
     this.#options = options;
@@ -22664,12 +22671,21 @@ var Channel = class {
       ...channelOptions(keepalive),
       ...CLIENT_OPTIONS
     };
-    const secured = guarded(credentialsOf2(certificates), (protocol) => this.#met = protocol);
+    const secured = guarded(credentialsOf2(certificates), {
+      connected: () => this.#sparedUntilMs = clock.monotonicMs() + TLS_HANDSHAKE_TIMEOUT_MS,
+      established: () => this.#sparedUntilMs = clock.monotonicMs() + OPEN_TIMEOUT_MS,
+      closed: () => this.#sparedUntilMs = -Infinity,
+      met: (protocol) => this.#met = protocol
+    });
     this.#client = new import_grpc_js2.Client(grpcTarget(address), secured, settings);
   }
-  /** Whether no reply has come for so long that a new connection may bring one sooner. */
+  /**
+   * Whether no reply has come for so long that a new connection may bring one sooner. One that has just been accepted
+   * shows that the network works. One of the two processes is slow then, and further handshakes would keep it so.
+   */
   get isStuck() {
-    return this.clock.monotonicMs() - (this.#waitingSinceMs ?? Infinity) >= OPEN_TIMEOUT_MS;
+    const nowMs = this.clock.monotonicMs();
+    return nowMs >= this.#sparedUntilMs && nowMs - (this.#waitingSinceMs ?? Infinity) >= OPEN_TIMEOUT_MS;
   }
   /**
    * Whether a gRPC stream of this method that the server has not accepted yet may merely be queued, and the connection

@@ -1,13 +1,17 @@
-/** TLS handshakes: many of one host at once, and clients that hang up. */
+/** TLS handshakes: many of one host at once, clients that hang up, and a server that is slow. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { once } from "node:events";
-import { connect } from "node:net";
+import { connect, createServer, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { TestAuthority } from "./certificates.ts";
 import { splitAddress } from "../../../core/platform/address.ts";
 import { systemClock } from "../../../core/platform/system.ts";
 import { tcpSockets } from "../../../core/rpc/sockets.ts";
+import { listenAt } from "../../../core/rpc/connections.ts";
+import { kv, OPEN_TIMEOUT_MS, TLS_HANDSHAKE_TIMEOUT_MS } from "../../../core/rpc/messages.ts";
+import { settles } from "../../e2e/harness/process.ts";
+import { key, newTransport, patientClock } from "./fixture.ts";
 
 const POOL = 1000;
 
@@ -98,4 +102,29 @@ Deno.test("one host may have more pending handshakes than a pool, and silent one
   assertMatch(String(await refusal.promise), /too many pending handshakes \(limit: 1\)/);
   for (const socket of silent) socket.destroy();
   await listener.close();
+});
+
+Deno.test("calls that time out during a slow server's handshake begin no further one", async () => {
+  using authority = await TestAuthority.make();
+  const accepted: Socket[] = [];
+  const server = createServer((socket) => accepted.push(socket.on("error", () => {}).resume()));
+  const address = await listenAt(server, "127.0.0.1:0");
+  let nowMs = 0;
+  const clock = { ...patientClock, monotonicMs: () => nowMs };
+  const client = newTransport({ clock, certificates: authority.open("node") });
+  const timeOut = () => client.call(address, kv.get, key("a"), 100).catch(() => {});
+  try {
+    await timeOut();
+    await settles("the handshake has begun", () => assert(accepted[0]?.bytesRead));
+    nowMs += 2 * OPEN_TIMEOUT_MS;
+    for (let i = 0; i < 3; i++) await timeOut();
+    assertEquals(accepted.length, 1);
+    nowMs += TLS_HANDSHAKE_TIMEOUT_MS;
+    for (let i = 0; i < 2; i++) await timeOut();
+    await settles("the connection is replaced", () => assertEquals(accepted.length, 2));
+  } finally {
+    client.close();
+    for (const socket of accepted) socket.destroy();
+    await new Promise((resolve) => server.close(resolve));
+  }
 });
