@@ -56,7 +56,7 @@ export class Channel {
   /** When the oldest request since the last reply was sent; undefined if there is none. */
   #waitingSinceMs: number | undefined;
   #repliedAtMs = -Infinity;
-  /** Until this time a new gRPC connection is left to its handshakes, or to its first reply. */
+  /** Until this time the channel does not count as stuck, so that a new gRPC connection can get its first reply. */
   #sparedUntilMs = -Infinity;
   /** Whether the channel closes when its last call ends. */
   #closing = false;
@@ -78,8 +78,8 @@ export class Channel {
   }
 
   /**
-   * Whether no reply has come for so long that a new connection may bring one sooner. One that has just been accepted
-   * shows that the network works. One of the two processes is slow then, and further handshakes would keep it so.
+   * Whether no reply has come for so long that a new connection may bring one sooner. That is not so just after the
+   * server has accepted a connection: the network works, and further handshakes would only burden a slow process.
    */
   get isStuck(): boolean {
     const nowMs = this.clock.monotonicMs();

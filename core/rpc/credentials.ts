@@ -12,8 +12,8 @@ import { deferClose } from "./defer_close.ts";
 import { TLS_HANDSHAKE_TIMEOUT_MS } from "./messages.ts";
 
 /**
- * The timeout of the HTTP/2 handshake without TLS. After a TLS handshake the server is known to run, and a new connection
- * would cost it another one. So it then gets as long as for that.
+ * The timeout of the HTTP/2 handshake without TLS. With TLS it is `TLS_HANDSHAKE_TIMEOUT_MS`: the server has just shown
+ * that it runs, and a new connection would cost it another TLS handshake.
  */
 const HTTP2_HANDSHAKE_TIMEOUT_MS = 2000;
 
@@ -23,11 +23,12 @@ export interface ConnectionListener {
   connected(): void;
   /** Called when the handshakes have succeeded. */
   established(): void;
+  /** Called when the connection has ended, also during its handshakes. */
   closed(): void;
   /**
    * Learns which protocol the server speaks. It gets undefined when a connection has ended without a byte from the
-   * server. Until then, grpc-js reports the failure of the connection before. Node reads the socket natively, so there
-   * it gets nothing but undefined.
+   * server. It is not called when a connection begins, because grpc-js still reports the previous one's failure then.
+   * Node reads the socket natively, so there it only gets undefined.
    */
   met(protocol: ServerProtocol | undefined): void;
 }
