@@ -20,7 +20,6 @@ Without arguments, it runs the quick tier.
   --full         the quick and the full tier, as .ci/run does
   --long         all three tiers
   --tier TIER    only the jobs of this tier: quick, full or long
-  --long-only    the same as --tier long
   --only STAGE   only this stage, with its jobs of every tier
   --compiled     build bin/kv with deno compile, which needs denort, instead of packing it
   --no-skips     count a test that is skipped for a missing tool as failed
@@ -32,8 +31,6 @@ Without arguments, it runs the quick tier.
 const BINARY = Deno.args.includes("--compiled") ? "compiled" : "packed";
 const BUILD = buildJob(BINARY);
 const STAGES = stages(BINARY);
-/** By their former names. */
-const RENAMED_STAGES: Readonly<Record<string, string>> = { queues: "long-e2e" };
 /** A job is killed after this time. It only guards against hangs. */
 const TIMEOUT_MINUTES = { quick: 15, full: 15, long: 120 };
 /** The assumed duration of a job that seconds.json does not list. */
@@ -130,7 +127,7 @@ function report(results: readonly Result[]): void {
 
 const flags = parseArgs(Deno.args, {
   string: ["tier", "only", "cores"],
-  boolean: ["full", "long", "long-only", "compiled", "no-skips", "list", "verbose", "record", "help"],
+  boolean: ["full", "long", "compiled", "no-skips", "list", "verbose", "record", "help"],
   collect: ["tier", "only"],
   unknown: (argument) => !argument.startsWith("-") || usage(`there is no flag ${argument}`),
 });
@@ -139,8 +136,8 @@ const cores = Number(flags.cores ?? Math.min(8, availableParallelism()));
 if (!Number.isInteger(cores) || cores < 1) usage(`--cores ${flags.cores} is not a positive integer`);
 const jobs = ordered(selected({
   upTo: flags.long ? "long" : flags.full ? "full" : "quick",
-  tiers: [...flags.tier as string[], ...flags["long-only"] ? ["long"] : []],
-  stages: (flags.only as string[]).map((name) => RENAMED_STAGES[name] ?? name),
+  tiers: flags.tier as string[],
+  stages: flags.only as string[],
   paths: flags._.map(String),
 }));
 if (flags.list) {
