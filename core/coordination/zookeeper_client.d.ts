@@ -1,4 +1,4 @@
-// The parts of node-zookeeper-client 1.1 that are used; the package has no types of its own.
+// The parts of node-zookeeper-client 1.2 that are used; the package has no types of its own.
 
 declare module "node-zookeeper-client" {
   import type { Buffer } from "node:buffer";

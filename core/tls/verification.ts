@@ -6,7 +6,7 @@
  *   so it refuses those: X.509 version 1, and any other encoding than DER.
  * - It takes every client that resumes a session for verified, whatever its certificate is.
  *
- * It also ignores some of what `constraints.ts` checks. Deno 2.9.10 has only the last of the three faults, but kv and its
+ * It also ignores some of what `constraints.ts` checks. Deno 2.9.11 has only the last of the three faults, but kv and its
  * client run on any Deno 2.9. tests/unit/tls/peers_test.ts fails when that fault is repaired too.
  */
 
