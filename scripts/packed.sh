@@ -114,10 +114,7 @@ case " $* " in *" lock"*" -- "* | *" elect"*" -- "* | *" watch"*" -- "* | *" --s
 # Backups and restores yield the CPU to servers on the same machine. kv itself cannot renice V8's threads.
 case ${1:-} in backup | restore) renice -n 10 -p $$ >/dev/null 2>&1 || true ;; esac
 # @CGROUP_LIMITS@
-# Memory that a worker has freed must serve the other threads. See core/platform/memory/README.md.
-if kv_serves "$@"; then export MALLOC_ARENA_MAX="${MALLOC_ARENA_MAX:-1}"; fi
-# A busy server must keep reading its sockets. See core/rpc/README.md.
-if kv_serves "$@"; then export DENO_TOKIO_EVENT_INTERVAL="${DENO_TOKIO_EVENT_INTERVAL:-4}"; fi
+# @SERVER_VARIABLES@
 # Deno raises its limit of open files to this, but cannot read it.
 KV_OPEN_FILES=$(ulimit -Hn)
 # A program that kv runs for the user gets this back. The colon tells an empty value from none.
