@@ -74,9 +74,7 @@ function readBinary(bytes, from = 0, to = bytes.length) {
     if (bytes instanceof Buffer) return bytes.toString("latin1", from, to);
     return Buffer.from(bytes.buffer, bytes.byteOffset + from, to - from).toString("latin1");
   }
-  const codes = codeArrays[to - from] ??= Array.from({
-    length: to - from
-  }, () => 0);
+  const codes = codeArrays[to - from] ??= Array.from({ length: to - from }, () => 0);
   for (let i = 0; i < codes.length; i++) codes[i] = bytes[from + i];
   return String.fromCharCode.apply(null, codes);
 }
@@ -177,7 +175,10 @@ var KvError = class _KvError extends Error {
   fields;
   name;
   constructor(code, message, fields = {}, options) {
-    super(message, options), this.code = code, this.fields = fields, this.name = "KvError";
+    super(message, options);
+    this.code = code;
+    this.fields = fields;
+    this.name = "KvError";
     const reason = fields.reason ?? (options?.cause instanceof _KvError ? options.cause.reason : void 0);
     if (reason !== void 0) this.reason = reason;
   }
@@ -237,9 +238,7 @@ var SliceQueue = class {
     this.#isRunning = false;
   }
   add(fire) {
-    const request = {
-      fire
-    };
+    const request = { fire };
     this.#waiting.add(request);
     if (!this.#isRunning) this.#scheduleRound();
     return () => void this.#waiting.delete(request);
@@ -309,9 +308,7 @@ var ZeroTimers = class {
     const mayPass = this.#held === void 0 && clock.monotonicMs() - this.#polledMs < UNPOLLED_MS_MAX;
     if (mayPass) return clock.after(0, fire);
     const held = this.#held ??= this.#arrangePoll();
-    const timer = {
-      fire
-    };
+    const timer = { fire };
     held.add(timer);
     return () => void held.delete(timer);
   }
@@ -514,22 +511,16 @@ function credentialsOf({ user, password, token }, tls3) {
   }
   if (password === void 0) {
     if (user !== void 0) throw invalid("the option user needs the option password");
-    return {
-      token
-    };
+    return { token };
   }
   if (token !== void 0) {
     throw invalid("the options password and token cannot be combined: give one of them");
   }
-  if (tls3 === void 0) return {
-    password
-  };
+  if (tls3 === void 0) return { password };
   if (tls3.isServer) {
     throw invalid("a server's certificate has all rights, whoever logs in: give tls a directory with only ca.crt, or leave user and password out");
   }
-  return {
-    token: loginToken(binaryFromText(user ?? DEFAULT_USER), binaryFromText(password))
-  };
+  return { token: loginToken(binaryFromText(user ?? DEFAULT_USER), binaryFromText(password)) };
 }
 function invalid(message) {
   return new KvError("invalid", message);
@@ -577,10 +568,7 @@ var Scope = class {
   signal = this.#controller.signal;
   #links;
   constructor(parent, caller) {
-    this.#links = [
-      onAbort(parent, () => this.abort(parent.reason)),
-      onAbort(caller, () => this.abort(abortedError(caller)))
-    ];
+    this.#links = [onAbort(parent, () => this.abort(parent.reason)), onAbort(caller, () => this.abort(abortedError(caller)))];
   }
   abort(reason) {
     this.#controller.abort(reason);
@@ -622,13 +610,8 @@ function isPrime(value) {
 function msnProblem(msn) {
   const isPrimeInRange = msn >= MSN_MIN && msn <= MSN_MAX && isPrime(msn);
   if (msn === SINGLE_SLOT || isPrimeInRange) return void 0;
-  const primes = Array.from({
-    length: MSN_MAX - MSN_MIN + 1
-  }, (_, i) => MSN_MIN + i).filter(isPrime);
-  const all = [
-    SINGLE_SLOT,
-    ...primes
-  ];
+  const primes = Array.from({ length: MSN_MAX - MSN_MIN + 1 }, (_, i) => MSN_MIN + i).filter(isPrime);
+  const all = [SINGLE_SLOT, ...primes];
   const below = all.findLast((other) => other < msn);
   const above = all.find((other) => other > msn);
   const near = below === void 0 || above === void 0 ? "" : `: the nearest are ${below} and ${above}`;
@@ -712,7 +695,7 @@ var Writer = class _Writer {
     if (value >= 0) return this.uint64(value);
     this.#reserve(VARINT_BYTES_MAX);
     let rest = BigInt.asUintN(64, BigInt(Math.trunc(value)));
-    for (; rest > 0x7fn; rest >>= 7n) this.#bytes[this.#at++] = Number(rest & 0x7fn) | 128;
+    for (; rest > 127n; rest >>= 7n) this.#bytes[this.#at++] = Number(rest & 127n) | 128;
     this.#bytes[this.#at++] = Number(rest);
     return this;
   }
@@ -2644,9 +2627,7 @@ var SavedLogins = {
   }
 };
 function createBaseAcl() {
-  return {
-    rules: []
-  };
+  return { rules: [] };
 }
 var Acl = {
   encode(message, writer = new Writer()) {
@@ -2677,9 +2658,7 @@ var Acl = {
     return message;
   },
   fromJSON(object) {
-    return {
-      rules: globalThis.Array.isArray(object?.rules) ? object.rules.map((e) => globalThis.String(e)) : []
-    };
+    return { rules: globalThis.Array.isArray(object?.rules) ? object.rules.map((e) => globalThis.String(e)) : [] };
   },
   toJSON(message) {
     const obj = {};
@@ -3905,9 +3884,7 @@ var ErrorDetail = {
   }
 };
 function createBaseCondition() {
-  return {
-    kind: void 0
-  };
+  return { kind: void 0 };
 }
 var Condition = {
   encode(message, writer = new Writer()) {
@@ -6506,9 +6483,7 @@ var DumpEntry = {
   }
 };
 function createBaseDumpPage() {
-  return {
-    entries: []
-  };
+  return { entries: [] };
 }
 var DumpPage = {
   encode(message, writer = new Writer()) {
@@ -6540,9 +6515,7 @@ var DumpPage = {
   }
 };
 function createBaseGetRingRequest() {
-  return {
-    knowsShards: void 0
-  };
+  return { knowsShards: void 0 };
 }
 var GetRingRequest = {
   encode(message, writer = new Writer()) {
@@ -6617,9 +6590,7 @@ var WatchRingRequest = {
   }
 };
 function createBaseGetSlotRequest() {
-  return {
-    key: EMPTY_BYTES
-  };
+  return { key: EMPTY_BYTES };
 }
 var GetSlotRequest = {
   encode(message, writer = new Writer()) {
@@ -6825,9 +6796,7 @@ var PingReply = {
   }
 };
 function createBaseIdentifyRequest() {
-  return {
-    knowsAcl: void 0
-  };
+  return { knowsAcl: void 0 };
 }
 var IdentifyRequest = {
   encode(message, writer = new Writer()) {
@@ -7154,9 +7123,7 @@ var SlotStatus = {
   }
 };
 function createBaseLogEnds() {
-  return {
-    ends: []
-  };
+  return { ends: [] };
 }
 var LogEnds = {
   encode(message, writer = new Writer()) {
@@ -7486,9 +7453,7 @@ var MismatchStatus = {
   }
 };
 function createBaseForeignNodes() {
-  return {
-    nodes: []
-  };
+  return { nodes: [] };
 }
 var ForeignNodes = {
   encode(message, writer = new Writer()) {
@@ -8143,9 +8108,7 @@ var StatusReply = {
   }
 };
 function createBaseTroubles() {
-  return {
-    all: []
-  };
+  return { all: [] };
 }
 var Troubles = {
   encode(message, writer = new Writer()) {
@@ -8265,9 +8228,7 @@ var TroubleStatus = {
   }
 };
 function createBaseServerSettings() {
-  return {
-    values: []
-  };
+  return { values: [] };
 }
 var ServerSettings = {
   encode(message, writer = new Writer()) {
@@ -9746,9 +9707,7 @@ var ConfirmRingRequest = {
   }
 };
 function createBaseDrainRequest() {
-  return {
-    node: void 0
-  };
+  return { node: void 0 };
 }
 var DrainRequest = {
   encode(message, writer = new Writer()) {
@@ -9800,9 +9759,7 @@ var DrainReply = {
   }
 };
 function createBaseMemberRequest() {
-  return {
-    node: void 0
-  };
+  return { node: void 0 };
 }
 var MemberRequest = {
   encode(message, writer = new Writer()) {
@@ -9833,9 +9790,7 @@ var MemberRequest = {
   }
 };
 function createBaseRebalanceRequest() {
-  return {
-    undo: false
-  };
+  return { undo: false };
 }
 var RebalanceRequest = {
   encode(message, writer = new Writer()) {
@@ -9924,9 +9879,7 @@ var CopiesRequest = {
   }
 };
 function createBaseCopiesReply() {
-  return {
-    copies: []
-  };
+  return { copies: [] };
 }
 var CopiesReply = {
   encode(message, writer = new Writer()) {
@@ -10407,9 +10360,7 @@ var ForcedSlot = {
   }
 };
 function createBaseRaiseVersionsRequest() {
-  return {
-    above: 0
-  };
+  return { above: 0 };
 }
 var RaiseVersionsRequest = {
   encode(message, writer = new Writer()) {
@@ -10825,9 +10776,7 @@ var SettingsRequest = {
   }
 };
 function createBaseUserEdits() {
-  return {
-    edits: []
-  };
+  return { edits: [] };
 }
 var UserEdits = {
   encode(message, writer = new Writer()) {
@@ -10926,9 +10875,7 @@ var UserEdit = {
   }
 };
 function createBaseAcceptRingRequest() {
-  return {
-    from: void 0
-  };
+  return { from: void 0 };
 }
 var AcceptRingRequest = {
   encode(message, writer = new Writer()) {
@@ -11160,9 +11107,7 @@ var SetMaxmemoryRequest = {
   }
 };
 function createBaseSetKeyspaceEventsRequest() {
-  return {
-    classes: ""
-  };
+  return { classes: "" };
 }
 var SetKeyspaceEventsRequest = {
   encode(message, writer = new Writer()) {
@@ -12642,9 +12587,7 @@ var KillScriptsRequest = {
   }
 };
 function createBaseKillScriptsReply() {
-  return {
-    killed: 0
-  };
+  return { killed: 0 };
 }
 var KillScriptsReply = {
   encode(message, writer = new Writer()) {
@@ -13104,9 +13047,7 @@ var SizesReply = {
   }
 };
 function createBaseUsageRequest() {
-  return {
-    withRunningTimes: void 0
-  };
+  return { withRunningTimes: void 0 };
 }
 var UsageRequest = {
   encode(message, writer = new Writer()) {
@@ -13746,9 +13687,7 @@ var BrowsedEntry = {
   }
 };
 function createBaseFillRequest() {
-  return {
-    rows: []
-  };
+  return { rows: [] };
 }
 var FillRequest = {
   encode(message, writer = new Writer()) {
@@ -13846,9 +13785,7 @@ var FilledRow = {
   }
 };
 function createBaseFillReply() {
-  return {
-    written: 0
-  };
+  return { written: 0 };
 }
 var FillReply = {
   encode(message, writer = new Writer()) {
@@ -13980,9 +13917,7 @@ var HoldReply = {
   }
 };
 function createBaseReleaseRequest() {
-  return {
-    id: 0
-  };
+  return { id: 0 };
 }
 var ReleaseRequest = {
   encode(message, writer = new Writer()) {
@@ -14315,10 +14250,7 @@ function methodsOf(service, elementsMax = REQUEST_ELEMENTS_MAX) {
       encodeReply: (message) => reply.encode(message).finish(),
       decodeReply: (bytes) => reply.decode(bytes)
     };
-    return [
-      key,
-      method
-    ];
+    return [key, method];
   });
   return Object.fromEntries(methods);
 }
@@ -14375,9 +14307,9 @@ var PartialFailure = class extends KvError {
   count;
   failure;
   constructor(count2, failure, message) {
-    super("outcome-unknown", message, failure.fields, {
-      cause: failure
-    }), this.count = count2, this.failure = failure;
+    super("outcome-unknown", message, failure.fields, { cause: failure });
+    this.count = count2;
+    this.failure = failure;
   }
 };
 var Tally = class {
@@ -14443,9 +14375,7 @@ async function deleteAll(entries, deleteKey, clock, signal) {
 // core/platform/spaces.ts
 var DATABASES_MAX = 65536;
 var LOW_DATABASES = 16;
-var ALL_LOW_DATABASES = [
-  ...Array(LOW_DATABASES).keys()
-];
+var ALL_LOW_DATABASES = [...Array(LOW_DATABASES).keys()];
 var HIGH_CODE = 31;
 var CODES = 32;
 var SPACES_END = DATABASES_MAX + HIGH_CODE;
@@ -14574,10 +14504,7 @@ var NumberMap = class {
       const value = cells[at + 1];
       if (value === void 0) continue;
       left--;
-      if (test === void 0 || test(value)) entries.push([
-        cells[at],
-        value
-      ]);
+      if (test === void 0 || test(value)) entries.push([cells[at], value]);
     }
     return entries;
   }
@@ -14599,9 +14526,7 @@ function firstCell(key, mask) {
 // core/ring/hash_slots.ts
 var HASH_SLOT_BITS = 14;
 var HASH_SLOTS = 1 << HASH_SLOT_BITS;
-var CRC_TABLE = Uint16Array.from({
-  length: 256
-}, (_, byte) => {
+var CRC_TABLE = Uint16Array.from({ length: 256 }, (_, byte) => {
   let crc = byte << 8;
   for (let bit = 0; bit < 8; bit++) crc = crc << 1 ^ (crc & 32768 ? 4129 : 0);
   return crc;
@@ -14771,14 +14696,10 @@ function addressEntries(text) {
 function parseAddresses(text, options = {}) {
   const entries = addressEntries(text);
   if (entries.length === 0) throw invalid2(text, "is empty");
-  return [
-    ...new Set(entries.map((entry) => parseAddress(entry, options)))
-  ];
+  return [...new Set(entries.map((entry) => parseAddress(entry, options)))];
 }
 function clusterAddresses(named, isEncrypted = false) {
-  return parseAddresses(named ?? environment("KV_ADDR") ?? `:${DEFAULT_PORT}`, {
-    isEncrypted
-  });
+  return parseAddresses(named ?? environment("KV_ADDR") ?? `:${DEFAULT_PORT}`, { isEncrypted });
 }
 function splitAddress(address) {
   return split(address, address);
@@ -14949,67 +14870,23 @@ var DETAILS_KEY = "grpc-status-details-bin";
 var DETAIL_TYPE = "type.googleapis.com/kv.v1.ErrorDetail";
 var TIMED_OUT = "timed out";
 var WIRE = {
-  "wrong-owner": [
-    ErrorCode.WRONG_OWNER,
-    Status2.FAILED_PRECONDITION
-  ],
-  "unavailable": [
-    ErrorCode.UNAVAILABLE,
-    Status2.UNAVAILABLE
-  ],
-  "unreachable": [
-    ErrorCode.UNREACHABLE,
-    Status2.UNAVAILABLE
-  ],
-  "too-large": [
-    ErrorCode.TOO_LARGE,
-    Status2.INVALID_ARGUMENT
-  ],
-  "invalid": [
-    ErrorCode.INVALID,
-    Status2.INVALID_ARGUMENT
-  ],
-  "outcome-unknown": [
-    ErrorCode.OUTCOME_UNKNOWN,
-    Status2.UNKNOWN
-  ],
-  "client-forgotten": [
-    ErrorCode.CLIENT_FORGOTTEN,
-    Status2.ABORTED
-  ],
-  "disk-full": [
-    ErrorCode.DISK_FULL,
-    Status2.RESOURCE_EXHAUSTED
-  ],
-  "overloaded": [
-    ErrorCode.OVERLOADED,
-    Status2.RESOURCE_EXHAUSTED
-  ],
-  "forbidden": [
-    ErrorCode.FORBIDDEN,
-    Status2.PERMISSION_DENIED
-  ],
-  "damaged": [
-    ErrorCode.DAMAGED,
-    Status2.DATA_LOSS
-  ],
-  "refused": [
-    ErrorCode.REFUSED,
-    Status2.FAILED_PRECONDITION
-  ],
-  "internal": [
-    ErrorCode.INTERNAL,
-    Status2.INTERNAL
-  ]
+  "wrong-owner": [ErrorCode.WRONG_OWNER, Status2.FAILED_PRECONDITION],
+  "unavailable": [ErrorCode.UNAVAILABLE, Status2.UNAVAILABLE],
+  "unreachable": [ErrorCode.UNREACHABLE, Status2.UNAVAILABLE],
+  "too-large": [ErrorCode.TOO_LARGE, Status2.INVALID_ARGUMENT],
+  "invalid": [ErrorCode.INVALID, Status2.INVALID_ARGUMENT],
+  "outcome-unknown": [ErrorCode.OUTCOME_UNKNOWN, Status2.UNKNOWN],
+  "client-forgotten": [ErrorCode.CLIENT_FORGOTTEN, Status2.ABORTED],
+  "disk-full": [ErrorCode.DISK_FULL, Status2.RESOURCE_EXHAUSTED],
+  "overloaded": [ErrorCode.OVERLOADED, Status2.RESOURCE_EXHAUSTED],
+  "forbidden": [ErrorCode.FORBIDDEN, Status2.PERMISSION_DENIED],
+  "damaged": [ErrorCode.DAMAGED, Status2.DATA_LOSS],
+  "refused": [ErrorCode.REFUSED, Status2.FAILED_PRECONDITION],
+  "internal": [ErrorCode.INTERNAL, Status2.INTERNAL]
 };
-var CODES2 = new Map(Object.entries(WIRE).map(([code, [wire]]) => [
-  wire,
-  code
-]));
+var CODES2 = new Map(Object.entries(WIRE).map(([code, [wire]]) => [wire, code]));
 function asKvError(error) {
-  return error instanceof KvError ? error : new KvError("internal", messageOf(error), {}, {
-    cause: error
-  });
+  return error instanceof KvError ? error : new KvError("internal", messageOf(error), {}, { cause: error });
 }
 function errorFromDetail(detail) {
   const code = CODES2.get(detail.code) ?? "internal";
@@ -15019,16 +14896,12 @@ function errorFromDetail(detail) {
     slot,
     ringVersion,
     clientIdAboveMs,
-    ...isNotActiveMaster && {
-      isNotActiveMaster
-    }
+    ...isNotActiveMaster && { isNotActiveMaster }
   };
   const reason = ERROR_REASONS.find((known2) => known2 === detail.reason);
   return new KvError(code, detail.message, {
     ...fields,
-    ...reason && {
-      reason
-    }
+    ...reason && { reason }
   });
 }
 function errorFromStatus({ code, details, packed }, address, met) {
@@ -15056,13 +14929,8 @@ function otherProtocol(address, protocol) {
   if (protocol === "unknown") {
     return absent(address, `that is the port of another service; ${TRY_DEFAULT}`, "port");
   }
-  const ports = /* @__PURE__ */ new Set([
-    portBeside(splitAddress(address).port, "node"),
-    PORTS.node.number
-  ]);
-  return absent(address, `that is a Redis port; try ${[
-    ...ports
-  ].join(" or ")}`, "port");
+  const ports = /* @__PURE__ */ new Set([portBeside(splitAddress(address).port, "node"), PORTS.node.number]);
+  return absent(address, `that is a Redis port; try ${[...ports].join(" or ")}`, "port");
 }
 function refusedCertificate(address, problem) {
   return absent(address, `its certificate ${problem}`, "tls");
@@ -15082,9 +14950,7 @@ function transportClosed() {
   return new UnreachableError("the transport has been closed");
 }
 function cannotHandle(from, cause) {
-  return new KvError("internal", `cannot handle the reply from ${from}: ${messageOf(cause)}`, {}, {
-    cause
-  });
+  return new KvError("internal", `cannot handle the reply from ${from}: ${messageOf(cause)}`, {}, { cause });
 }
 var NEVER_CONNECTED = "No connection established";
 var NOTHING_LISTENS = /Last error:.*\b(connect E[A-Z]+|ENOTFOUND|EAI_AGAIN)\b/;
@@ -15094,14 +14960,8 @@ var TRY_DEFAULT = `try ${PORTS.node.number}`;
 var HTTP_PORT = `that is an HTTP port, such as the console's; ${TRY_DEFAULT}`;
 var USES_TLS = "it closes the connection because it uses TLS: set KV_TLS to your certificate directory";
 var ABSENCES = [
-  [
-    /ECONNREFUSED|Connection refused/,
-    "connection refused"
-  ],
-  [
-    /ENOTFOUND|EAI_AGAIN|Name resolution failed|failed to lookup address/,
-    "unknown host"
-  ],
+  [/ECONNREFUSED|Connection refused/, "connection refused"],
+  [/ENOTFOUND|EAI_AGAIN|Name resolution failed|failed to lookup address/, "unknown host"],
   [
     LACKS_TLS,
     "the server does not use TLS: leave out --tls and KV_TLS",
@@ -15346,9 +15206,7 @@ var Operation2 = class {
   failure(cause) {
     if (!this.outcomeUnknown) return cause;
     const text = `outcome unknown: the ${this.name} may have taken effect, or still may; ${cause.message}`;
-    return new KvError("outcome-unknown", text, cause.fields, {
-      cause
-    });
+    return new KvError("outcome-unknown", text, cause.fields, { cause });
   }
 };
 function saysNothingWasDone(code) {
@@ -15459,13 +15317,10 @@ function sameRef(a, b) {
 }
 var NO_LABEL = -1;
 function membersOf({ nodes, standbys }) {
-  return [
-    ...nodes,
-    ...standbys.map((standby) => ({
-      ...standby,
-      label: NO_LABEL
-    }))
-  ];
+  return [...nodes, ...standbys.map((standby) => ({
+    ...standby,
+    label: NO_LABEL
+  }))];
 }
 function ownerAddress(ring, slot) {
   const owner = ring.slots[slot]?.owner;
@@ -15480,12 +15335,8 @@ function asMember({ ref, address, zone, unfit, leaving = false }) {
     ref,
     address,
     leaving,
-    ...zone ? {
-      zone
-    } : {},
-    ...unfit ? {
-      unfit
-    } : {}
+    ...zone ? { zone } : {},
+    ...unfit ? { unfit } : {}
   };
 }
 function zoneOf({ address, zone }) {
@@ -15496,10 +15347,7 @@ function slotRuns(slots) {
   for (const slot of slots) {
     const run = runs.at(-1);
     if (run !== void 0 && run[1] === slot - 1) run[1] = slot;
-    else runs.push([
-      slot,
-      slot
-    ]);
+    else runs.push([slot, slot]);
   }
   return runs.map(([first, last2]) => first === last2 ? `${first}` : `${first}..${last2}`).join(", ");
 }
@@ -15552,9 +15400,7 @@ async function askOwners(context, method, requestFor, slots, deadlineMs, isFinal
       });
     } catch (cause) {
       if (isFinal2(cause)) throw cause;
-      const error = cause instanceof KvError ? cause : new UnreachableError(`${address} does not answer (${messageOf(cause)})`, {
-        cause
-      });
+      const error = cause instanceof KvError ? cause : new UnreachableError(`${address} does not answer (${messageOf(cause)})`, { cause });
       if (error.code === "overloaded" && error.fields.slot !== void 0) deadlineMs = deadlineOf(context);
       for (const slot of slots2) if (remainingMs() > 0 || !reasons.has(slot)) reasons.set(slot, error);
     }
@@ -15562,9 +15408,7 @@ async function askOwners(context, method, requestFor, slots, deadlineMs, isFinal
   for (let failures = 1; !signal.aborted; failures++) {
     const before = missing.size;
     const formerDeadlineMs = deadlineMs;
-    await Promise.all([
-      ...byOwner(ringOf(context), missing)
-    ].map((each) => ask(...each)));
+    await Promise.all([...byOwner(ringOf(context), missing)].map((each) => ask(...each)));
     if (missing.size === 0) return {
       parts,
       failure: void 0
@@ -15574,9 +15418,7 @@ async function askOwners(context, method, requestFor, slots, deadlineMs, isFinal
     if (remainingMs() > 0) await pause(context, Math.min(backoffMs(failures, random), remainingMs()));
     if (remainingMs() <= 0 && !signal.aborted) return {
       parts,
-      failure: timeoutError([
-        ...missing
-      ], reasons)
+      failure: timeoutError([...missing], reasons)
     };
   }
   throw abortedError(signal);
@@ -15589,23 +15431,14 @@ async function askFirstOwner(context, method, requestFor, slots) {
     const end2 = slots.findIndex((slot) => ownerAddress(ring, slot) !== address);
     return requestFor(slots.slice(0, end2 < 0 ? void 0 : end2));
   };
-  const { parts, failure } = await askOwners(context, method, request, [
-    first
-  ], deadlineOf(context));
-  if (failure !== void 0) throw new KvError("unavailable", failure.message, {}, {
-    cause: failure
-  });
+  const { parts, failure } = await askOwners(context, method, request, [first], deadlineOf(context));
+  if (failure !== void 0) throw new KvError("unavailable", failure.message, {}, { cause: failure });
   return parts[0].reply;
 }
-async function atEveryOwner(ring, step, all = [
-  ...ring.slots.keys()
-]) {
+async function atEveryOwner(ring, step, all = [...ring.slots.keys()]) {
   const failures = [];
   const unowned = all.filter((slot) => ownerAddress(ring, slot) === void 0);
-  await Promise.all([
-    ...byOwner(ring, all).values(),
-    unowned
-  ].map(async (slots) => {
+  await Promise.all([...byOwner(ring, all).values(), unowned].map(async (slots) => {
     const cursor2 = {
       slots,
       position: 0
@@ -15620,9 +15453,7 @@ function timeoutError(missing, reasons) {
   const reason = missing.map((slot) => reasons.get(slot)).find((each) => each !== void 0);
   const why = reason?.message ?? "they have no owner yet, see kv status";
   const code = reason === void 0 || reason.code === "wrong-owner" ? "unavailable" : reason.code;
-  return new KvError(code, `slots ${slotRuns(missing)} could not be read: ${why}`, {}, {
-    cause: reason
-  });
+  return new KvError(code, `slots ${slotRuns(missing)} could not be read: ${why}`, {}, { cause: reason });
 }
 async function callOwner(context, address, slots, method, request, timeoutMs) {
   const { clock, signal, source, transport } = context;
@@ -15637,10 +15468,7 @@ async function callOwner(context, address, slots, method, request, timeoutMs) {
   let cancel = clock.after(OWNER_CHECK_MS, check);
   const unsubscribe = onAbort(signal, abandon);
   try {
-    return await Promise.race([
-      transport.call(address, method, request, timeoutMs),
-      abandoned.promise
-    ]);
+    return await Promise.race([transport.call(address, method, request, timeoutMs), abandoned.promise]);
   } finally {
     cancel();
     unsubscribe();
@@ -15661,10 +15489,7 @@ function byOwner(ring, slots) {
 }
 async function pause({ clock, signal }, delayMs) {
   const { promise, resolve } = Promise.withResolvers();
-  const cancels = [
-    clock.after(delayMs, resolve),
-    onAbort(signal, resolve)
-  ];
+  const cancels = [clock.after(delayMs, resolve), onAbort(signal, resolve)];
   await promise;
   for (const cancel of cancels) cancel();
 }
@@ -15707,20 +15532,14 @@ async function sizes(context, query) {
 async function usage(context, withRunningTimes) {
   const deadlineMs = deadlineOf(context);
   const ring = await waitForRing(context);
-  const request = () => ({
-    withRunningTimes
-  });
-  const { parts } = await askOwners(context, databases.usage, request, [
-    ...ring.slots.keys()
-  ], deadlineMs);
+  const request = () => ({ withRunningTimes });
+  const { parts } = await askOwners(context, databases.usage, request, [...ring.slots.keys()], deadlineMs);
   return parts.map(({ reply }) => reply);
 }
 async function killScripts(context) {
   const deadlineMs = deadlineOf(context);
   const ring = await waitForRing(context);
-  const { parts, failure } = await askOwners(context, databases.killScripts, () => ({}), [
-    ...ring.slots.keys()
-  ], deadlineMs);
+  const { parts, failure } = await askOwners(context, databases.killScripts, () => ({}), [...ring.slots.keys()], deadlineMs);
   const killed = parts.reduce((sum, { reply }) => sum + reply.killed, 0);
   if (killed === 0 && failure !== void 0) throw failure;
   return killed;
@@ -15728,9 +15547,7 @@ async function killScripts(context) {
 async function pauseExpiry(context, durationMs, holdsReads) {
   const deadlineMs = deadlineOf(context);
   const ring = await waitForRing(context);
-  const all = [
-    ...ring.slots.keys()
-  ];
+  const all = [...ring.slots.keys()];
   if (durationMs === 0) await askOwners(context, databases.resumeExpiry, () => ({}), all, deadlineMs);
   else await askOwners(context, databases.pauseExpiry, () => ({
     durationMs,
@@ -15743,9 +15560,7 @@ async function browse(context, db, prefix, options) {
     throw new KvError("invalid", `limit ${limit} is not a number of keys`);
   }
   const deadlineMs = deadlineOf(context);
-  const slots = [
-    ...(await waitForRing(context)).slots.keys()
-  ];
+  const slots = [...(await waitForRing(context)).slots.keys()];
   const separators = Buffer.from(options.separators ?? "");
   const query = {
     db,
@@ -15769,9 +15584,7 @@ async function browse(context, db, prefix, options) {
   for (const entry of sorted) {
     const last2 = merged.at(-1);
     if (last2 !== void 0 && Buffer.compare(last2.key, entry.key) === 0) last2.keys += entry.keys;
-    else merged.push({
-      ...entry
-    });
+    else merged.push({ ...entry });
   }
   const entries = merged.slice(0, limit).map((entry) => entry.keys > 0 ? {
     directory: entry.key,
@@ -15794,9 +15607,7 @@ async function describe(context, db, key, { value = false, knownVersion = 0, tak
     takesPartialCopy,
     withoutSessions
   });
-  const { parts, failure } = await askOwners(context, databases.describe, request, [
-    slot
-  ], deadlineMs);
+  const { parts, failure } = await askOwners(context, databases.describe, request, [slot], deadlineMs);
   if (failure !== void 0) throw failure;
   const entry = parts[0]?.reply.entries[0];
   return entry && infoOf(entry);
@@ -15808,9 +15619,7 @@ function infoOf({ key, type, version, ttlMs, bytes, value }) {
     version,
     bytes,
     value,
-    ...ttlMs === 0 ? {} : {
-      ttlMs
-    }
+    ...ttlMs === 0 ? {} : { ttlMs }
   };
 }
 
@@ -15926,9 +15735,7 @@ var NodeStream = class {
   }
   #failed(cause) {
     const wasOpen = this.isOpen;
-    const error = this.#lastError = cause instanceof KvError ? cause : new UnreachableError(`${this.node.address} does not answer (${messageOf(cause)})`, {
-      cause
-    });
+    const error = this.#lastError = cause instanceof KvError ? cause : new UnreachableError(`${this.node.address} does not answer (${messageOf(cause)})`, { cause });
     this.#leave("backoff");
     this.#cancelTimer = this.ports.clock.after(backoffMs(++this.#failures, this.ports.random), () => {
       this.#cancelTimer = void 0;
@@ -16244,10 +16051,7 @@ var Dispatcher = class {
     this.#connections = new Map(membersOf(ring).map((node) => {
       const key = keyOf(node.ref);
       const known2 = before.get(key);
-      return [
-        key,
-        known2?.node.address === node.address ? known2 : new Connection(node, this.ports, this)
-      ];
+      return [key, known2?.node.address === node.address ? known2 : new Connection(node, this.ports, this)];
     }));
     this.#owners = ring.slots.map(({ owner }) => owner && this.#connections.get(keyOf(owner)));
     for (const operation of this.#operations.values()) {
@@ -16432,9 +16236,7 @@ var Dispatcher = class {
     const fields = {
       slot,
       ringVersion: ring.version,
-      ...error?.reason && {
-        reason: error.reason
-      }
+      ...error?.reason && { reason: error.reason }
     };
     return new KvError(code, `${what}${this.source.otherCluster}${undone}`, fields);
   }
@@ -16451,18 +16253,12 @@ async function fill(context, saved) {
   }));
   if (rows[0] === void 0) return 0;
   const deadlineMs = deadlineOf(context);
-  const slots = [
-    slotOfBytes((await waitForRing(context)).settings, rows[0].key)
-  ];
-  const request = () => ({
-    rows
-  });
+  const slots = [slotOfBytes((await waitForRing(context)).settings, rows[0].key)];
+  const request = () => ({ rows });
   const { parts, failure } = await askOwners(context, databases.fill, request, slots, deadlineMs, isFinal);
   if (failure === void 0) return parts[0].reply.written;
   const { cause = "its slot has no owner" } = failure;
-  throw new KvError("outcome-unknown", messageOf(cause), {}, {
-    cause
-  });
+  throw new KvError("outcome-unknown", messageOf(cause), {}, { cause });
 }
 
 // core/client/listing.ts
@@ -16495,15 +16291,11 @@ async function* mergedPages(context, range, settings) {
   const { reverse = false } = settings;
   if (reverse) checkLevel(ring, "a list in reverse");
   const order = (a, b) => reverse ? Buffer.compare(b, a) : Buffer.compare(a, b);
-  let cursors = [
-    {
-      slots: settings.slots ?? [
-        ...ring.slots.keys()
-      ],
-      entries: [],
-      next: reverse ? range.until : range.from
-    }
-  ];
+  let cursors = [{
+    slots: settings.slots ?? [...ring.slots.keys()],
+    entries: [],
+    next: reverse ? range.until : range.from
+  }];
   let failure;
   for (let left = settings.limit; left > 0; deadlineMs = deadlineOf(context)) {
     const filled = cursors.filter(({ entries, next }) => entries.length > 0 || next === void 0);
@@ -16514,29 +16306,16 @@ async function* mergedPages(context, range, settings) {
       ...databaseField(context),
       limit: share > UINT32_MAX2 ? 0 : share,
       keysOnly: settings.keysOnly,
-      ...settings.collections ? {
-        types: true
-      } : {},
-      ...settings.roots ? {
-        roots: true
-      } : {},
-      ...reverse ? {
-        reverse
-      } : {},
-      ...settings.takesPartialCopy ? {
-        takesPartialCopy: true
-      } : {},
-      ...settings.withoutSessions ? {
-        withoutSessions: true
-      } : {}
+      ...settings.collections ? { types: true } : {},
+      ...settings.roots ? { roots: true } : {},
+      ...reverse ? { reverse } : {},
+      ...settings.takesPartialCopy ? { takesPartialCopy: true } : {},
+      ...settings.withoutSessions ? { withoutSessions: true } : {}
     };
     const pages = await Promise.all(drained.map((cursor2) => nextPages(context, cursor2, query, deadlineMs)));
     failure ??= pages.find((page) => page.failure !== void 0)?.failure;
     if (failure !== void 0 && !settings.partial) throw failure;
-    cursors = [
-      ...filled,
-      ...pages.flatMap((page) => page.cursors)
-    ];
+    cursors = [...filled, ...pages.flatMap((page) => page.cursors)];
     const [end2] = cursors.flatMap(({ next }) => next ?? []).sort(order);
     const isReady = ({ entry: { key } }) => end2 === void 0 || (reverse ? Buffer.compare(key, end2) >= 0 : Buffer.compare(key, end2) < 0);
     const ready = cursors.flatMap(({ entries }) => entries.filter(isReady)).filter(({ entry: { key } }) => !settings.hides?.(key));
@@ -16552,11 +16331,7 @@ async function* mergedPages(context, range, settings) {
 }
 async function nextPages(context, { slots, next }, query, deadlineMs) {
   const bound = known(next, "where the next page begins");
-  const rest = query.reverse ? {
-    until: bound
-  } : {
-    from: bound
-  };
+  const rest = query.reverse ? { until: bound } : { from: bound };
   const request = (slots2) => ({
     ...query,
     ...rest,
@@ -16609,16 +16384,12 @@ async function count(context, range) {
     ...query,
     slots
   });
-  const { parts, failure } = await askOwners(context, kv.count, request, [
-    ...ring.slots.keys()
-  ], deadlineMs);
+  const { parts, failure } = await askOwners(context, kv.count, request, [...ring.slots.keys()], deadlineMs);
   if (failure !== void 0) throw failure;
   return parts.reduce((sum, { reply }) => sum + reply.keys, 0);
 }
 function databaseField({ db = 0 }) {
-  return db === 0 ? {} : {
-    db
-  };
+  return db === 0 ? {} : { db };
 }
 
 // core/client/lock/content.ts
@@ -16629,10 +16400,7 @@ function contentOf({ holder, value }, token) {
   if (value === void 0) return holder;
   const header = `leader ${holder} ${String(token).padStart(TOKEN_DIGITS, "0")}
 `;
-  return Buffer.concat([
-    bytesFromText(header),
-    value
-  ]);
+  return Buffer.concat([bytesFromText(header), value]);
 }
 function holderOf(content) {
   return headerOf(content)?.[1] ?? readBinary(content);
@@ -16803,9 +16571,7 @@ async function giveBack(context, claim, version) {
 }
 async function ownVersion({ store }, { name, holder, timeoutMs }, { version, present }) {
   if (version === 0) return void 0;
-  const current = present ?? await store.get(name, {
-    timeoutMs
-  });
+  const current = present ?? await store.get(name, { timeoutMs });
   return current !== void 0 && holderOf(current.value) === holder ? current.version : void 0;
 }
 
@@ -16886,11 +16652,8 @@ var Ticket = class {
       ttlMs: WITHDRAWN_TTL_MS,
       timeoutMs: Math.min(this.claim.timeoutMs, this.#ttlMs)
     };
-    await Promise.all([
-      this.context.store.put(this.#key, "", options).catch(() => {
-      }),
-      this.leave()
-    ]);
+    await Promise.all([this.context.store.put(this.#key, "", options).catch(() => {
+    }), this.leave()]);
   }
   /** Leaves the queue. It never rejects, since a ticket that cannot be deleted expires soon. */
   async leave() {
@@ -16898,9 +16661,7 @@ var Ticket = class {
     this.#cancelRenewal();
     if (this.#key === void 0) return;
     const timeoutMs = Math.min(this.claim.timeoutMs, this.#ttlMs);
-    await this.context.store.delete(this.#key, {
-      timeoutMs
-    }).catch(() => {
+    await this.context.store.delete(this.#key, { timeoutMs }).catch(() => {
     });
   }
   async #slot(signal) {
@@ -17059,10 +16820,7 @@ var Waiter = class {
       this.#placed.resolve();
       const undone = this.#mayHold ? giveBack(context, claim, NO_VERSION) : void 0;
       const left = lock === void 0 ? this.#ticket.withdraw() : this.#ticket.leave();
-      void Promise.all([
-        undone,
-        left
-      ]).then(() => this.#finished.resolve());
+      void Promise.all([undone, left]).then(() => this.#finished.resolve());
     }
   }
   async #takeIfNobodyWaits() {
@@ -17168,12 +16926,8 @@ var Waiter = class {
 // core/ring/archiving.ts
 function definedFieldsOf({ seal, directory }) {
   return {
-    ...seal !== void 0 && {
-      seal
-    },
-    ...directory !== void 0 && {
-      directory
-    }
+    ...seal !== void 0 && { seal },
+    ...directory !== void 0 && { directory }
   };
 }
 
@@ -17197,9 +16951,7 @@ var FULL_STOP_ADVICE = "Stop all servers, and start the new ones on the same dat
 function refuse(what) {
   throw new KvError("invalid", `ring: ${what}`);
 }
-var RING_REQUEST = {
-  knowsShards: true
-};
+var RING_REQUEST = { knowsShards: true };
 function ringFromMessage(message) {
   const { settings, forced, departed, peakNodes, lastMember, formerPrimary, users, passwords, loginHistory, versionsAbove, archiving, finalExport, loading, maxmemory, maxmemorySuspendedAtMs, following, followed, keyspaceEvents, databases: databases2, tls: tls3, replicas: _, ...others } = message;
   if (settings === void 0) return refuse("settings are missing");
@@ -17216,12 +16968,8 @@ function ringFromMessage(message) {
     return {
       ...member,
       label,
-      ...standIn ? {
-        standIn
-      } : {},
-      ...standsInFor ? {
-        standsInFor
-      } : {}
+      ...standIn ? { standIn } : {},
+      ...standsInFor ? { standsInFor } : {}
     };
   });
   const standbys = message.standbys.map(({ ref, address, leaving, zone, unfit }, i) => {
@@ -17241,63 +16989,25 @@ function ringFromMessage(message) {
     standbys,
     assigned: expandRuns(message.assigned, settings.msn, ({ label }) => label),
     slots: expandRuns(message.slots, settings.msn, entryOf),
-    ...forced.length > 0 ? {
-      forced: forced.map(forcedFromMessage)
-    } : {},
-    ...departed.length > 0 ? {
-      departed
-    } : {},
-    ...peakNodes !== void 0 && {
-      peakNodes
-    },
-    ...lastMember !== void 0 && {
-      lastMember
-    },
-    ...formerPrimary !== void 0 && {
-      formerPrimary
-    },
-    ...users.length > 0 ? {
-      users
-    } : {},
-    ...passwords && {
-      passwords
-    },
-    ...loginHistory && {
-      loginHistory
-    },
-    ...versionsAbove === 0 ? {} : {
-      versionsAbove
-    },
-    ...archiving && {
-      archiving: definedFieldsOf(archiving)
-    },
-    ...finalExport && {
-      finalExport
-    },
-    ...loading && {
-      loading
-    },
-    ...maxmemory && {
-      maxmemory
-    },
-    ...maxmemorySuspendedAtMs !== void 0 && {
-      maxmemorySuspendedAtMs
-    },
-    ...following && {
-      following
-    },
-    ...followed !== void 0 && {
-      followed
-    },
-    ...keyspaceEvents !== void 0 && {
-      keyspaceEvents
-    },
-    ...databases2 !== void 0 && {
-      databases: databases2
-    },
-    ...tls3 && {
-      tls: tls3
-    }
+    ...forced.length > 0 ? { forced: forced.map(forcedFromMessage) } : {},
+    ...departed.length > 0 ? { departed } : {},
+    ...peakNodes !== void 0 && { peakNodes },
+    ...lastMember !== void 0 && { lastMember },
+    ...formerPrimary !== void 0 && { formerPrimary },
+    ...users.length > 0 ? { users } : {},
+    ...passwords && { passwords },
+    ...loginHistory && { loginHistory },
+    ...versionsAbove === 0 ? {} : { versionsAbove },
+    ...archiving && { archiving: definedFieldsOf(archiving) },
+    ...finalExport && { finalExport },
+    ...loading && { loading },
+    ...maxmemory && { maxmemory },
+    ...maxmemorySuspendedAtMs !== void 0 && { maxmemorySuspendedAtMs },
+    ...following && { following },
+    ...followed !== void 0 && { followed },
+    ...keyspaceEvents !== void 0 && { keyspaceEvents },
+    ...databases2 !== void 0 && { databases: databases2 },
+    ...tls3 && { tls: tls3 }
   };
   checkRing(ring);
   return ring;
@@ -17315,12 +17025,8 @@ function forcedFromMessage({ from, to, ...others }, i) {
 }
 function entryOf({ owner, epoch, isr, isrSeq, lineage, alone }) {
   const once = {
-    ...lineage > 0 ? {
-      lineage
-    } : {},
-    ...alone.length > 0 ? {
-      alone
-    } : {}
+    ...lineage > 0 ? { lineage } : {},
+    ...alone.length > 0 ? { alone } : {}
   };
   return {
     owner,
@@ -17511,10 +17217,7 @@ var Lookouts = class {
    * returns only those.
    */
   #candidates(members, followed) {
-    const hosts = /* @__PURE__ */ new Set([
-      hostOf(followed),
-      ...Array.from(this.#open.values(), ({ member }) => hostOf(member.address))
-    ]);
+    const hosts = /* @__PURE__ */ new Set([hostOf(followed), ...Array.from(this.#open.values(), ({ member }) => hostOf(member.address))]);
     const isCovered = ({ address }) => hosts.has(hostOf(address));
     const zones = new Set(members.filter(isCovered).map(zoneOf));
     const others = members.filter((member) => !isCovered(member));
@@ -17618,17 +17321,12 @@ var RollbackWatch = class {
   async #agreedRing(heard, servers) {
     const { transport } = this.ports;
     const members = membersOf(ringFromMessage(heard)).map(({ address }) => address);
-    const ping = async (address) => [
-      address,
-      await transport.call(address, routing.ping, {}, RPC_TIMEOUT_MS).catch(() => void 0)
-    ];
-    const replies = new Map(await Promise.all([
-      .../* @__PURE__ */ new Set([
-        heard.writer,
-        ...members,
-        ...servers
-      ])
-    ].map(ping)));
+    const ping = async (address) => [address, await transport.call(address, routing.ping, {}, RPC_TIMEOUT_MS).catch(() => void 0)];
+    const replies = new Map(await Promise.all([.../* @__PURE__ */ new Set([
+      heard.writer,
+      ...members,
+      ...servers
+    ])].map(ping)));
     const answering = members.filter((address) => replies.get(address) !== void 0);
     if (!replies.get(heard.writer)?.active || 2 * answering.length <= members.length) return void 0;
     const ring = ringFromMessage(await transport.call(heard.writer, routing.getRing, RING_REQUEST, RPC_TIMEOUT_MS));
@@ -17776,10 +17474,7 @@ var RingSource = class {
     if (this.#current !== void 0) return this.#current;
     const asked = Promise.all(this.options.masters.map((address) => this.ask(address, timeoutMs)));
     const first = this.wait(timeoutMs).catch(() => void 0);
-    return await Promise.race([
-      first,
-      asked.then(() => this.#current)
-    ]);
+    return await Promise.race([first, asked.then(() => this.#current)]);
   }
   /**
    * Fetches the ring from `address`, by default the server to whose rings the client subscribes, and notifies the
@@ -17961,9 +17656,7 @@ var RingSource = class {
       const reply = await this.options.transport.call(address, routing.ping, {}, RPC_TIMEOUT_MS).catch(() => void 0);
       if (this.#followed !== followed) return;
       if (reply?.role !== "master") continue;
-      this.options.log("debug", "a master answers again", {
-        address
-      });
+      this.options.log("debug", "a master answers again", { address });
       return this.#follow(address);
     }
   }
@@ -17991,9 +17684,7 @@ var RingSource = class {
     else if (this.#absent >= servers.length) this.#giveUp(this.#noRingError());
   }
   #noRingError() {
-    return new KvError("unavailable", this.trouble, {}, {
-      cause: this.#lastError
-    });
+    return new KvError("unavailable", this.trouble, {}, { cause: this.#lastError });
   }
   #giveUp(error) {
     this.#rejectAll(error);
@@ -18001,12 +17692,7 @@ var RingSource = class {
   }
   #servers() {
     const members = this.#current === void 0 ? [] : membersOf(this.#current);
-    return [
-      .../* @__PURE__ */ new Set([
-        ...this.options.masters,
-        ...members.map(({ address }) => address)
-      ])
-    ];
+    return [.../* @__PURE__ */ new Set([...this.options.masters, ...members.map(({ address }) => address)])];
   }
   #leave() {
     const stream = this.#followed?.stream;
@@ -18023,9 +17709,7 @@ var CURSOR_ATTEMPTS = 3;
 async function indexes(context, key) {
   const ring = await waitForRing(context);
   const slot = slotOfKey(ring.settings, key);
-  return (await askFirstOwner(context, databases.indexes, () => ({}), [
-    slot
-  ])).catalog;
+  return (await askFirstOwner(context, databases.indexes, () => ({}), [slot])).catalog;
 }
 async function search(call, question) {
   const context = {
@@ -18033,9 +17717,7 @@ async function search(call, question) {
     timeoutMs: TIMEOUT_FACTOR * call.timeoutMs
   };
   const deadlineMs = deadlineOf(context);
-  const all = [
-    ...(await waitForRing(context)).slots.keys()
-  ];
+  const all = [...(await waitForRing(context)).slots.keys()];
   const request = (slots) => ({
     slots,
     question,
@@ -18050,17 +17732,13 @@ async function search(call, question) {
   return (await Promise.all(answers)).flat();
 }
 async function wholeAnswer(context, slot, first) {
-  const pieces = [
-    first.answer
-  ];
+  const pieces = [first.answer];
   for (let { ticket } = first; ticket !== 0; ) {
     const reply = await askFirstOwner(context, databases.search, (slots) => ({
       slots,
       question: "",
       ticket
-    }), [
-      slot
-    ]);
+    }), [slot]);
     pieces.push(reply.answer);
     ticket = reply.ticket;
   }
@@ -18077,9 +17755,7 @@ async function cursor(context, address, request) {
       const isFull = cause instanceof KvError && cause.code === "disk-full";
       if (signal.aborted || isFull || isPermanent(cause)) throw cause;
       if (attempt === CURSOR_ATTEMPTS || clock.monotonicMs() >= deadlineMs) {
-        throw new KvError("unavailable", `${address} does not answer (${messageOf(cause)})`, {}, {
-          cause
-        });
+        throw new KvError("unavailable", `${address} does not answer (${messageOf(cause)})`, {}, { cause });
       }
       await pause(context, backoffMs(attempt, random));
     }
@@ -18133,10 +17809,7 @@ var MasterCalls = class {
   async find(is) {
     const { masters, transport } = this.options;
     const { writer } = await this.source.wait(this.timeoutMs);
-    const addresses = /* @__PURE__ */ new Set([
-      writer,
-      ...masters
-    ]);
+    const addresses = /* @__PURE__ */ new Set([writer, ...masters]);
     for (const address of addresses) {
       const reply = await transport.call(address, routing.status, {}, this.timeoutMs).catch(() => void 0);
       if (reply?.role === "master" && is(reply)) return address;
@@ -18151,9 +17824,7 @@ function isOutage(error) {
 function unknownOutcome(cause) {
   const way = "Check kv status, and repeat the command if it was not";
   const message = `it is not known whether the change was made: ${cause.message}. ${way}`;
-  return new KvError("outcome-unknown", message, cause.fields, {
-    cause
-  });
+  return new KvError("outcome-unknown", message, cause.fields, { cause });
 }
 function mayRepeat(kind, error) {
   return kind === "repeatable" || !mayHaveActed(kind, error) || error.fields.isNotActiveMaster === true;
@@ -18211,21 +17882,10 @@ var Servers = class {
   async #statusBy(ring, answers) {
     const members = ring === void 0 ? [] : membersWithSync(ring);
     const given = this.options.masters.filter((address) => members.every((member) => member.address !== address));
-    const [masters, nodes] = await Promise.all([
-      this.#ask(given.map(unlisted), answers),
-      this.#ask(members, answers)
-    ]);
-    const reported = new Set([
-      ...masters,
-      ...nodes
-    ].flatMap(({ reply }) => reply?.masters ?? []));
-    const others = [
-      ...reported
-    ].filter((address) => !given.includes(address)).map(unlisted);
-    const listed = /* @__PURE__ */ new Set([
-      ...reported,
-      ...members.map(({ address }) => address)
-    ]);
+    const [masters, nodes] = await Promise.all([this.#ask(given.map(unlisted), answers), this.#ask(members, answers)]);
+    const reported = new Set([...masters, ...nodes].flatMap(({ reply }) => reply?.masters ?? []));
+    const others = [...reported].filter((address) => !given.includes(address)).map(unlisted);
+    const listed = /* @__PURE__ */ new Set([...reported, ...members.map(({ address }) => address)]);
     const distinct = masters.filter(({ address, reply }) => reply === void 0 || reply.address === address || !listed.has(reply.address));
     return {
       ring,
@@ -18240,37 +17900,25 @@ var Servers = class {
     return ringFromMessage(await this.#masters.request(admin.confirmRing, {}, "read"));
   }
   async drain(node) {
-    await this.#masters.request(admin.drain, {
-      node
-    }, "repeatable");
+    await this.#masters.request(admin.drain, { node }, "repeatable");
   }
   async undoDrain(node) {
-    return ringFromMessage(await this.#masters.request(admin.undoDrain, {
-      node
-    }, "once"));
+    return ringFromMessage(await this.#masters.request(admin.undoDrain, { node }, "once"));
   }
   async switchPrimary(node) {
-    return ringFromMessage(await this.#masters.request(admin.switchPrimary, {
-      node
-    }, "repeatable"));
+    return ringFromMessage(await this.#masters.request(admin.switchPrimary, { node }, "repeatable"));
   }
   async keepOnly(node) {
-    return ringFromMessage(await this.#masters.request(admin.keepOnly, {
-      node
-    }, "repeatable"));
+    return ringFromMessage(await this.#masters.request(admin.keepOnly, { node }, "repeatable"));
   }
   async rebalance(undo) {
-    return ringFromMessage(await this.#masters.request(admin.rebalance, {
-      undo
-    }, "once"));
+    return ringFromMessage(await this.#masters.request(admin.rebalance, { undo }, "once"));
   }
   async copies(node, slots) {
     const address = await this.#addressOf(node);
     const request = {
       node,
-      slots: [
-        ...slots
-      ]
+      slots: [...slots]
     };
     return (await this.#call(address, admin.copies, request)).copies;
   }
@@ -18279,10 +17927,7 @@ var Servers = class {
   }
   async changeUser(request) {
     const ring = ringFromMessage(await this.#masters.request(admin.changeUser, request, "once"));
-    const servers = /* @__PURE__ */ new Set([
-      ...this.options.masters,
-      ...membersWithSync(ring).map(({ address }) => address)
-    ]);
+    const servers = /* @__PURE__ */ new Set([...this.options.masters, ...membersWithSync(ring).map(({ address }) => address)]);
     await Promise.allSettled(Array.from(servers, (address) => this.#awaitRing(address, ring.version)));
     return ring;
   }
@@ -18309,17 +17954,13 @@ var Servers = class {
     }
   }
   async raiseVersions(above) {
-    return ringFromMessage(await this.#masters.request(admin.raiseVersions, {
-      above
-    }, "once"));
+    return ringFromMessage(await this.#masters.request(admin.raiseVersions, { above }, "once"));
   }
   async setMaxmemory(request) {
     return ringFromMessage(await this.#masters.request(admin.setMaxmemory, request, "once"));
   }
   async setKeyspaceEvents(classes) {
-    return ringFromMessage(await this.#masters.request(admin.setKeyspaceEvents, {
-      classes
-    }, "repeatable"));
+    return ringFromMessage(await this.#masters.request(admin.setKeyspaceEvents, { classes }, "repeatable"));
   }
   async setFollowing(request) {
     return ringFromMessage(await this.#masters.request(admin.setFollowing, request, "once"));
@@ -18347,9 +17988,7 @@ var Servers = class {
       if (cut.isOff) return;
       if (cut.id === void 0) raise("unavailable", "the archiver has not cut the moment in time");
     } catch (error) {
-      this.options.log("warn", "a flush gets no moment of its own in the archive", {
-        error: messageOf(error)
-      });
+      this.options.log("warn", "a flush gets no moment of its own in the archive", { error: messageOf(error) });
     }
   }
   async archiveStatus(timeoutMs) {
@@ -18358,9 +17997,7 @@ var Servers = class {
   }
   async acceptRing(from) {
     const master = await this.#masters.find(({ halted, foreign }) => halted !== "" || foreign !== void 0) ?? raise("refused", "no master has stopped because of its ring: there is nothing to accept");
-    return ringFromMessage(await this.#change(master, admin.acceptRing, {
-      from
-    }));
+    return ringFromMessage(await this.#change(master, admin.acceptRing, { from }));
   }
   recover(request) {
     const address = this.options.masters[0];
@@ -18381,9 +18018,7 @@ var Servers = class {
           reply
         };
       } catch (cause) {
-        const error = cause instanceof KvError ? cause : new UnreachableError(messageOf(cause), {
-          cause
-        });
+        const error = cause instanceof KvError ? cause : new UnreachableError(messageOf(cause), { cause });
         return {
           ...server,
           error
@@ -18413,19 +18048,16 @@ function unlisted(address) {
   };
 }
 function membersWithSync(ring) {
-  return [
-    ...ring.nodes.map((node) => ({
-      address: node.address,
-      node,
-      sync: syncSummary(ring, node.ref)
-    })),
-    ...ring.standbys.map(({ address, ref }) => ({
-      address,
-      node: void 0,
-      standby: true,
-      sync: syncSummary(ring, ref)
-    }))
-  ];
+  return [...ring.nodes.map((node) => ({
+    address: node.address,
+    node,
+    sync: syncSummary(ring, node.ref)
+  })), ...ring.standbys.map(({ address, ref }) => ({
+    address,
+    node: void 0,
+    standby: true,
+    sync: syncSummary(ring, ref)
+  }))];
 }
 function syncSummary({ slots }, self) {
   const copies = slots.filter(({ owner }) => sameRef(owner, self)).map(({ isr }) => isr.length);
@@ -18565,17 +18197,13 @@ var ClientSession = class {
     const results = await Promise.allSettled(Array.from(this.#rows.values(), close));
     const failure = results.find((result) => result.status === "rejected");
     if (failure === void 0 || closing.aborted) return;
-    const fields = {
-      error: messageOf(failure.reason)
-    };
+    const fields = { error: messageOf(failure.reason) };
     log("warn", "could not close a session; its keys may stay until its TTL expires", fields);
   }
 };
 function notOpened(slot) {
   const why = `slot ${slot} has not opened the session in time: see kv status, or choose a longer TTL`;
-  return new KvError("unavailable", `${why}. Nothing was done`, {
-    slot
-  });
+  return new KvError("unavailable", `${why}. Nothing was done`, { slot });
 }
 
 // core/client/snapshot/cut.ts
@@ -18584,13 +18212,8 @@ async function findCut({ clock, random, transport }, ring, holdMs, isPatient) {
   const nodes = /* @__PURE__ */ new Map();
   for (const slot of ring.slots.keys()) {
     const address = ownerAddress(ring, slot);
-    if (address === void 0) throw new KvError("unavailable", `slot ${slot} has no owner`, {
-      slot
-    });
-    nodes.set(address, [
-      ...nodes.get(address) ?? [],
-      slot
-    ]);
+    if (address === void 0) throw new KvError("unavailable", `slot ${slot} has no owner`, { slot });
+    nodes.set(address, [...nodes.get(address) ?? [], slot]);
   }
   const id = Math.floor(random.number() * Number.MAX_SAFE_INTEGER);
   const hold = ([address, slots]) => transport.call(address, databases.hold, {
@@ -18599,9 +18222,7 @@ async function findCut({ clock, random, transport }, ring, holdMs, isPatient) {
     holdMs,
     isPatient
   }, holdMs + SLACK_MS);
-  const note = (address) => transport.call(address, databases.noteCut, {
-    id
-  }, SLACK_MS);
+  const note = (address) => transport.call(address, databases.noteCut, { id }, SLACK_MS);
   const startMs = clock.monotonicMs();
   const positions = [];
   const aheadMs = [];
@@ -18613,9 +18234,7 @@ async function findCut({ clock, random, transport }, ring, holdMs, isPatient) {
   const seals = /* @__PURE__ */ new Set();
   const release = async ([address, slots], timeoutMs) => {
     const askedMs = clock.wallMs();
-    const reply = await transport.call(address, databases.release, {
-      id
-    }, timeoutMs);
+    const reply = await transport.call(address, databases.release, { id }, timeoutMs);
     const { wallMs } = reply;
     if (wallMs === void 0) throw new KvError("internal", `${address} has not told the time of the cut`);
     const skewMs = skewOf(wallMs, askedMs, clock.wallMs());
@@ -18625,9 +18244,7 @@ async function findCut({ clock, random, transport }, ring, holdMs, isPatient) {
     };
     for (const [i, slot] of slots.entries()) {
       if (reply.epochs[i] !== ring.slots[slot].epoch) {
-        throw new KvError("unavailable", `slot ${slot} has another owner now`, {
-          slot
-        });
+        throw new KvError("unavailable", `slot ${slot} has another owner now`, { slot });
       }
       const atCut = reply.slots[i];
       positions[slot] = {
@@ -18640,24 +18257,14 @@ async function findCut({ clock, random, transport }, ring, holdMs, isPatient) {
     }
   };
   try {
-    await Promise.all([
-      ...nodes
-    ].map(hold));
-    if (nodes.size > 1) await Promise.all([
-      ...nodes.keys()
-    ].map(note));
+    await Promise.all([...nodes].map(hold));
+    if (nodes.size > 1) await Promise.all([...nodes.keys()].map(note));
   } catch (error) {
-    await Promise.allSettled([
-      ...nodes
-    ].map((node) => release(node, SLACK_MS)));
+    await Promise.allSettled([...nodes].map((node) => release(node, SLACK_MS)));
     throw error;
   }
-  await Promise.all([
-    ...nodes
-  ].map((node) => release(node, OUTAGE_MS)));
-  const seal = seals.size === 1 ? [
-    ...seals
-  ][0] : void 0;
+  await Promise.all([...nodes].map((node) => release(node, OUTAGE_MS)));
+  const seal = seals.size === 1 ? [...seals][0] : void 0;
   return {
     positions,
     aheadMs,
@@ -18686,9 +18293,7 @@ var ALL_ROWS = {
 var LISTINGS_MAX = 30;
 var ForkedHistory = class extends KvError {
   constructor(slot) {
-    super("refused", `slot ${slot} does not have the writes that were read from it before`, {
-      slot
-    });
+    super("refused", `slot ${slot} does not have the writes that were read from it before`, { slot });
   }
 };
 var Mirror = class {
@@ -18741,9 +18346,7 @@ var Mirror = class {
     for (const feed of this.#feeds.values()) this.#acknowledge(feed);
     for (const { slot, waitedSinceMs = Infinity, trouble } of this.#slots) {
       if (clock.monotonicMs() - waitedSinceMs < timeoutMs) continue;
-      throw new KvError("unavailable", `slot ${slot} cannot be read now (${trouble}): see kv status`, {
-        slot
-      });
+      throw new KvError("unavailable", `slot ${slot} cannot be read now (${trouble}): see kv status`, { slot });
     }
   }
   /**
@@ -18844,19 +18447,14 @@ var Mirror = class {
     feed.stream.cancel();
   }
   close() {
-    const feeds = [
-      ...this.#feeds.values()
-    ];
+    const feeds = [...this.#feeds.values()];
     this.#feeds.clear();
     for (const { stream } of feeds) stream.cancel();
   }
   #subscribe(ring) {
     for (const each of this.#slots) {
       const { lineage, alone } = ring.slots[each.slot];
-      const history = JSON.stringify([
-        lineage,
-        alone
-      ]);
+      const history = JSON.stringify([lineage, alone]);
       if (each.history !== history && each.term === void 0) {
         Object.assign(each, {
           isListed: false,
@@ -18900,9 +18498,7 @@ var Mirror = class {
     this.#heardMs = clock.monotonicMs();
     stream.send({
       ...ALL_ROWS,
-      places: [
-        place
-      ],
+      places: [place],
       taken: 0,
       cut: wanted?.id
     });
@@ -18970,9 +18566,7 @@ var Mirror = class {
     }
     if (isFirst(news) && ++each.listings > LISTINGS_MAX) {
       const message = `slot ${slot} changes faster than this client reads it: give the client more CPU time`;
-      throw new KvError("unavailable", message, {
-        slot
-      });
+      throw new KvError("unavailable", message, { slot });
     }
     if (this.#backlog === void 0) this.#apply(slot, news);
     else this.#backlog.push({
@@ -19003,15 +18597,11 @@ var Mirror = class {
     if (failure !== void 0) throw errorFromDetail(failure);
     const skewMs = skewOf(wallMs - waitedMs, wanted.askedMs, this.context.clock.wallMs());
     wanted.cut = {
-      positions: [
-        {
-          lsn,
-          term: slot.term
-        }
-      ],
-      aheadMs: [
-        skewMs + offsetMs
-      ],
+      positions: [{
+        lsn,
+        term: slot.term
+      }],
+      aheadMs: [skewMs + offsetMs],
       atMs: wallMs,
       skewMs,
       keys: slot.keys,
@@ -19083,39 +18673,15 @@ var MINUTE = 60 * SECOND;
 var HOUR = 60 * MINUTE;
 var DAY = 24 * HOUR;
 var DURATION_UNITS = [
-  [
-    /^(ms|msecs?|millis|milliseconds?)$/i,
-    1
-  ],
-  [
-    /^(s|secs?|seconds?)$/i,
-    SECOND
-  ],
+  [/^(ms|msecs?|millis|milliseconds?)$/i, 1],
+  [/^(s|secs?|seconds?)$/i, SECOND],
   // A capital M alone is left out: it may mean months.
-  [
-    /^m$/,
-    MINUTE
-  ],
-  [
-    /^(mins?|minutes?)$/i,
-    MINUTE
-  ],
-  [
-    /^(h|hrs?|hours?)$/i,
-    HOUR
-  ],
-  [
-    /^(d|days?)$/i,
-    DAY
-  ],
-  [
-    /^(w|weeks?)$/i,
-    7 * DAY
-  ],
-  [
-    /^(y|years?)$/i,
-    365 * DAY
-  ]
+  [/^m$/, MINUTE],
+  [/^(mins?|minutes?)$/i, MINUTE],
+  [/^(h|hrs?|hours?)$/i, HOUR],
+  [/^(d|days?)$/i, DAY],
+  [/^(w|weeks?)$/i, 7 * DAY],
+  [/^(y|years?)$/i, 365 * DAY]
 ];
 
 // core/ring/maxmemory.ts
@@ -19125,9 +18691,7 @@ var SUSPENSION_RENEWAL_MS = SUSPENSION_MS / 5;
 // core/ring/following.ts
 function partialCopyFault(ring) {
   if (!ring?.following?.isPartial) return void 0;
-  return new KvError("refused", partialCopyText(ring.following.source), {
-    reason: "loading"
-  });
+  return new KvError("refused", partialCopyText(ring.following.source), { reason: "loading" });
 }
 function checkWholeCopy(ring) {
   const fault = partialCopyFault(ring);
@@ -19155,9 +18719,7 @@ async function takeSnapshot(context, sink) {
   const ring = await abortable(source.wait(timeoutMs), signal);
   const mirror = new Mirror(context, sink, ring);
   const reachCut = ring.slots.length === 1 ? cutInStream : cutByHolds;
-  const needs = {
-    leastMs: 0
-  };
+  const needs = { leastMs: 0 };
   const checkCopy = () => sink.takesPartialCopy || checkWholeCopy(source.current);
   try {
     for (; ; ) {
@@ -19183,9 +18745,7 @@ async function cutInStream(context, mirror) {
   for (let silences = 0; mirror.cut === void 0; await pause(context, CHECK_PERIOD_MS)) {
     if (mirror.isComplete && mirror.silentMs >= SILENT_MS2) {
       if (++silences > ATTEMPTS_MAX && silences * SILENT_MS2 > context.timeoutMs) {
-        throw new KvError("unavailable", "slot 0 does not get to a cut: see kv status", {
-          slot: 0
-        });
+        throw new KvError("unavailable", "slot 0 does not get to a cut: see kv status", { slot: 0 });
       }
       mirror.reconnect(0);
     }
@@ -19213,9 +18773,7 @@ async function cutByHolds(context, mirror, needs) {
     if (failure instanceof KvError && failure.code === "overloaded") attempt--;
     if (attempt + 1 >= ATTEMPTS_MAX && clock.monotonicMs() >= firstMs + timeoutMs) {
       const message = `the nodes could not hold their writes at one moment (${messageOf(failure)})`;
-      throw new KvError("unavailable", `${message}: see kv status`, {}, {
-        cause: failure
-      });
+      throw new KvError("unavailable", `${message}: see kv status`, {}, { cause: failure });
     }
     void source.ask();
     const heldMs = Math.min(holdMs, clock.monotonicMs() - startMs);
@@ -19277,20 +18835,14 @@ var TransactionRunner = class {
     for (let isReserved = false; ; ) {
       const attempt = new Attempt((key) => this.#get(key), snapshot);
       const result = await this.#perform(work, attempt);
-      const writes = result.status === "fulfilled" ? [
-        ...attempt.writes.values()
-      ] : [];
-      const isConsistent = result.status === "fulfilled" && writes.length === 0 && !isReserved && [
-        ...attempt.reads.keys()
-      ].every((name) => snapshot.has(name));
+      const writes = result.status === "fulfilled" ? [...attempt.writes.values()] : [];
+      const isConsistent = result.status === "fulfilled" && writes.length === 0 && !isReserved && [...attempt.reads.keys()].every((name) => snapshot.has(name));
       if (isConsistent || await this.#commit(attempt.reads, writes)) {
         if (result.status === "rejected") throw result.reason;
         return result.value;
       }
       isReserved = ++this.#conflicts > 1 || writes.length > 0;
-      snapshot = await this.#prefetch([
-        ...attempt.reads.values()
-      ].map(({ key }) => key), isReserved);
+      snapshot = await this.#prefetch([...attempt.reads.values()].map(({ key }) => key), isReserved);
     }
   }
   /**
@@ -19335,9 +18887,7 @@ var TransactionRunner = class {
   }
   /** Commits the writes. Returns false, and writes nothing, if a key has changed since it was read. */
   async #commit(reads, writes) {
-    const conditions = [
-      ...reads.values()
-    ].map(conditionOf);
+    const conditions = [...reads.values()].map(conditionOf);
     const at = this.#home ?? (writes[0] ?? conditions[0])?.key;
     if (at === void 0 || conditions.length + writes.length === 0) return true;
     const { outcome, age } = await this.#send(at, {
@@ -19359,13 +18909,10 @@ var TransactionRunner = class {
         reads: keys,
         reserve
       });
-      return new Map(keys.map((key, i) => [
-        readBinary(key),
-        {
-          key,
-          found: versionedOf(values[i])
-        }
-      ]));
+      return new Map(keys.map((key, i) => [readBinary(key), {
+        key,
+        found: versionedOf(values[i])
+      }]));
     } catch (error) {
       if (isPermanent(error) || error instanceof KvError && error.code === "refused") return /* @__PURE__ */ new Map();
       throw error;
@@ -19374,9 +18921,7 @@ var TransactionRunner = class {
   async #get(key) {
     if (this.#home === void 0) return await this.context.store.get(key, this.#options());
     return versionedOf((await this.#send(this.#home, {
-      reads: [
-        key
-      ],
+      reads: [key],
       reserve: true
     })).values[0]);
   }
@@ -19500,9 +19045,7 @@ function conditionOf({ key, found }) {
   };
   return {
     key,
-    condition: {
-      kind
-    }
+    condition: { kind }
   };
 }
 function versionedOf({ found, value, version, ttlMs }) {
@@ -19698,10 +19241,7 @@ var Watch = class {
       if (this.#state === "ended") return;
       const obstacle = databaseObstacle(ring, this.context.db ?? 0);
       if (obstacle !== void 0) return this.#fail(obstacle);
-      this.#slots = new Map(Array.from(this.target.slotsOf(ring), (slot) => [
-        slot,
-        unlisted2(slot, 0)
-      ]));
+      this.#slots = new Map(Array.from(this.target.slotsOf(ring), (slot) => [slot, unlisted2(slot, 0)]));
       if (this.target.cursor !== void 0) this.#resume(ring, this.target.cursor);
       this.#cleanups.push(clock.every(CHECK_PERIOD_MS2, () => this.#check()));
       this.#check();
@@ -19714,9 +19254,7 @@ var Watch = class {
     this.#cleanups.push(this.context.clock.every(CHECK_PERIOD_MS2, () => this.#deliver()));
     if (text === "") return this.#reset("no-cursor");
     const { clusterId, positions } = cursorFromText(text, this.target);
-    const hasSameSlots = positions.map(([slot]) => slot).join() === [
-      ...this.#slots.keys()
-    ].join();
+    const hasSameSlots = positions.map(([slot]) => slot).join() === [...this.#slots.keys()].join();
     if (clusterId !== ring.clusterId || !hasSameSlots) return this.#reset("other-cluster");
     for (const [slot, lsn, term] of positions) {
       this.#slots.get(slot).place = {
@@ -19731,10 +19269,7 @@ var Watch = class {
   }
   /** Starts over with the current entries of all slots, at the next check. Replies that are under way are ignored. */
   #reset(reason) {
-    this.#slots = new Map(Array.from(this.#slots, ([slot, { place }]) => [
-      slot,
-      unlisted2(slot, place.asking + 1)
-    ]));
+    this.#slots = new Map(Array.from(this.#slots, ([slot, { place }]) => [slot, unlisted2(slot, place.asking + 1)]));
     this.#isResumed = this.#isReady = false;
     this.#needsFeed = true;
     this.#changes.push({
@@ -19773,9 +19308,7 @@ var Watch = class {
   #end() {
     this.#state = "ended";
     for (const cleanup of this.#cleanups.splice(0)) cleanup();
-    const feeds = [
-      ...this.#feeds.values()
-    ];
+    const feeds = [...this.#feeds.values()];
     this.#feeds.clear();
     for (const feed of feeds) this.#close(feed);
   }
@@ -19790,10 +19323,7 @@ var Watch = class {
       feed.onClosed();
       feed.stream.cancel();
     };
-    const cleanups = [
-      clock.after(END_TIMEOUT_MS, cancel),
-      onAbort(signal, cancel)
-    ];
+    const cleanups = [clock.after(END_TIMEOUT_MS, cancel), onAbort(signal, cancel)];
     feed.onClosed = () => cleanups.forEach((cleanup) => cleanup());
     feed.stream.end();
   }
@@ -19810,16 +19340,10 @@ var Watch = class {
   #send({ stream, acknowledged }, places) {
     const { range, db, types, cursor: cursor2 } = this.target;
     const typed = {
-      ...db !== 0 && {
-        db
-      },
-      ...types && {
-        types
-      }
+      ...db !== 0 && { db },
+      ...types && { types }
     };
-    const resumable = cursor2 === void 0 ? {} : {
-      resumable: true
-    };
+    const resumable = cursor2 === void 0 ? {} : { resumable: true };
     stream.send({
       ...range,
       ...typed,
@@ -19859,10 +19383,7 @@ var Watch = class {
         ...watched.place,
         asking: watched.place.asking + 1
       };
-      asked.set(address, [
-        ...asked.get(address) ?? [],
-        watched.place
-      ]);
+      asked.set(address, [...asked.get(address) ?? [], watched.place]);
     }
     for (const [address, places] of asked) {
       if (this.#state === "ended") return;
@@ -19915,16 +19436,12 @@ var Watch = class {
     feed.onClosed();
     if (this.#state === "ended") return;
     if (this.#feeds.get(feed.address) === feed) this.#feeds.delete(feed.address);
-    const orphans = [
-      ...this.#slots.values()
-    ].filter((watched) => watched.feed === feed);
+    const orphans = [...this.#slots.values()].filter((watched) => watched.feed === feed);
     if (orphans.length === 0) return;
     for (const watched of orphans) watched.feed = void 0;
     void this.context.source.ask();
     const what = `${feed.address} does not answer (${messageOf(cause)})`;
-    this.#interrupted(cause instanceof KvError ? cause : new UnreachableError(what, {
-      cause
-    }));
+    this.#interrupted(cause instanceof KvError ? cause : new UnreachableError(what, { cause }));
   }
   #receive(feed, { number, news }) {
     feed.received = number;
@@ -19973,9 +19490,7 @@ var Watch = class {
    */
   #gap() {
     if (this.#delivered < this.#changes.length && this.#changes.at(-1)?.type === "gap") return;
-    this.#changes.push({
-      type: "gap"
-    });
+    this.#changes.push({ type: "gap" });
   }
   /**
    * Handles an owner's full listing of the keys from `from` to `until`. A key that was reported before and is missing
@@ -19999,12 +19514,8 @@ var Watch = class {
     if (watched.versions.get(name) === version || this.target.hides(key)) return;
     watched.versions.set(name, version);
     if (name > watched.highest) watched.highest = name;
-    const ttl = ttlMs === 0 ? {} : {
-      ttlMs
-    };
-    const collection = type === void 0 ? {} : {
-      collection: type
-    };
+    const ttl = ttlMs === 0 ? {} : { ttlMs };
+    const collection = type === void 0 ? {} : { collection: type };
     this.#changes.push({
       type: "put",
       key: copyOf(key),
@@ -20026,12 +19537,8 @@ var Watch = class {
   /** Reports `ready` if all current entries have been reported, and returns whether it did. */
   #reportReady() {
     if (!this.#isListed) return false;
-    if (this.#isResumed && ![
-      ...this.#slots.values()
-    ].every(({ hasCaughtUp }) => hasCaughtUp)) return false;
-    this.#changes.push({
-      type: "ready"
-    });
+    if (this.#isResumed && ![...this.#slots.values()].every(({ hasCaughtUp }) => hasCaughtUp)) return false;
+    this.#changes.push({ type: "ready" });
     return true;
   }
   /** Whether no slot's listing is outstanding. */
@@ -20248,9 +19755,7 @@ var KvClient = class {
     return this.#scoped(options, (context) => fill(context, rows));
   }
   watch(what, options) {
-    return this.#plainWatch(what, options, {
-      db: this.db
-    });
+    return this.#plainWatch(what, options, { db: this.db });
   }
   resumeWatch(what, cursor2, options) {
     return this.#watch(what, options, {
@@ -20280,14 +19785,9 @@ var KvClient = class {
     checkSizes(key, NO_VALUE2);
     const range = {
       from: key,
-      until: Buffer.concat([
-        key,
-        ZERO
-      ])
+      until: Buffer.concat([key, ZERO])
     };
-    const slotsOf = ({ settings }) => [
-      slotOfBytes(settings, key)
-    ];
+    const slotsOf = ({ settings }) => [slotOfBytes(settings, key)];
     return new Watch(context, {
       ...where,
       range,
@@ -20373,9 +19873,7 @@ var KvClient = class {
           limit: Infinity,
           keysOnly: false,
           partial: false,
-          slots: [
-            slot
-          ]
+          slots: [slot]
         };
         const entries = [];
         const all = list(this.#context(options), rangeOfPrefix(prefix), settings, options.signal);
@@ -20419,9 +19917,7 @@ var KvClient = class {
     const nowMs = this.options.clock.monotonicMs();
     if (nowMs - this.#watchWarningMs < WATCH_WARNING_PERIOD_MS) return;
     this.#watchWarningMs = nowMs;
-    this.options.log("warn", "a watch is interrupted, and keeps trying to resume", {
-      error: error.message
-    });
+    this.options.log("warn", "a watch is interrupted, and keeps trying to resume", { error: error.message });
   }
   /**
    * Runs the call, or rejects it if the client is at its in-flight limit. A call is admitted or refused as a whole,
@@ -20485,10 +19981,7 @@ function rangeOfPrefix(prefix) {
 }
 function rangeAfter({ from, until }, key, isReverse) {
   if (!isReverse) {
-    const next = Buffer.concat([
-      key,
-      ZERO
-    ]);
+    const next = Buffer.concat([key, ZERO]);
     return {
       from: Buffer.compare(next, from) > 0 ? next : from,
       until
@@ -20505,22 +19998,18 @@ function checkedTimeoutMs(timeoutMs) {
   throw new KvError("invalid", `timeoutMs ${timeoutMs} is not a finite number of milliseconds above 0`);
 }
 function conditionOf2({ ifAbsent, ifVersion }) {
-  if (ifVersion === void 0) return ifAbsent ? {
-    kind: {
-      $case: "absent",
-      absent: true
-    }
-  } : void 0;
+  if (ifVersion === void 0) return ifAbsent ? { kind: {
+    $case: "absent",
+    absent: true
+  } } : void 0;
   if (ifAbsent) throw new KvError("invalid", "ifAbsent and ifVersion cannot be combined: give one of them");
   if (!Number.isSafeInteger(ifVersion) || ifVersion < 1) {
     throw new KvError("invalid", `ifVersion ${ifVersion} is not a version: versions are integers from 1 (for a key without a value, use ifAbsent)`);
   }
-  return {
-    kind: {
-      $case: "version",
-      version: ifVersion
-    }
-  };
+  return { kind: {
+    $case: "version",
+    version: ifVersion
+  } };
 }
 async function allSettled(promises) {
   await Promise.allSettled(promises);
@@ -20659,11 +20148,7 @@ function parseCertificate(bytes) {
     excluded: rangesIn(subtrees(Tag.excluded)),
     keyUsage: extensions.has(OID.keyUsage) ? contentOf2(extension(OID.keyUsage), Tag.bitString)[1] ?? 0 : void 0,
     usages: list2(OID.extendedKeyUsage)?.map(oidOf),
-    criticalExtensions: [
-      ...extensions
-    ].flatMap(([oid, { isCritical }]) => isCritical ? [
-      oid
-    ] : []),
+    criticalExtensions: [...extensions].flatMap(([oid, { isCritical }]) => isCritical ? [oid] : []),
     subjectKeyId: extension(OID.subjectKeyId)?.content,
     authorityKeyId: list2(OID.authorityKeyId)?.find(({ tag }) => tag === Tag.keyId)?.content
   };
@@ -20715,18 +20200,12 @@ function commonNamesIn(subject) {
 }
 function dnsNameOf({ tag, content }) {
   const name = tag === Tag.dnsName ? content.toString("latin1") : "";
-  return /^[\w.*-]+$/.test(name) ? [
-    name.toLowerCase()
-  ] : [];
+  return /^[\w.*-]+$/.test(name) ? [name.toLowerCase()] : [];
 }
 function ipAddressOf({ tag, content }) {
   if (tag !== Tag.ipAddress) return [];
-  if (content.length === 4) return [
-    content.join(".")
-  ];
-  return content.length === 16 ? [
-    content.toString("hex").match(/..../g).join(":")
-  ] : [];
+  if (content.length === 4) return [content.join(".")];
+  return content.length === 16 ? [content.toString("hex").match(/..../g).join(":")] : [];
 }
 function isTrue(element) {
   return element?.tag === Tag.boolean && element.content.some((byte) => byte !== 0);
@@ -20811,10 +20290,7 @@ function keepsToConstraints(chain, usage2) {
   return chain.every(({ pathLength, permitted, excluded }, at) => {
     if (at === 0) return true;
     const between = chain.slice(1, at).filter(({ issuer, subject }) => !issuer.equals(subject));
-    return between.length <= pathLength && [
-      leaf,
-      ...between
-    ].every((each) => isAllowed(each, permitted.subjects, excluded.subjects, hasSubjectWithin)) && hosts.every((name) => isAllowed(name, permitted.domains, excluded.domains, isInDomain)) && leaf.ipAddresses.every((address) => isAllowed(address, permitted.networks, excluded.networks, isInNetwork));
+    return between.length <= pathLength && [leaf, ...between].every((each) => isAllowed(each, permitted.subjects, excluded.subjects, hasSubjectWithin)) && hosts.every((name) => isAllowed(name, permitted.domains, excluded.domains, isInDomain)) && leaf.ipAddresses.every((address) => isAllowed(address, permitted.networks, excluded.networks, isInNetwork));
   });
 }
 function hostNamesOf({ dnsNames, ipAddresses, commonNames }, usage2) {
@@ -20844,46 +20320,16 @@ var import_node_buffer3 = require("node:buffer");
 var import_node_crypto = require("node:crypto");
 var import_nist = require("@noble/curves/nist.js");
 var HASHES = /* @__PURE__ */ new Map([
-  [
-    "2a864886f70d010104",
-    "md5"
-  ],
-  [
-    "2a864886f70d010105",
-    "sha1"
-  ],
-  [
-    "2a864886f70d01010b",
-    "sha256"
-  ],
-  [
-    "2a864886f70d01010c",
-    "sha384"
-  ],
-  [
-    "2a864886f70d01010d",
-    "sha512"
-  ],
-  [
-    "2a8648ce3d0401",
-    "sha1"
-  ],
-  [
-    "2a8648ce3d040302",
-    "sha256"
-  ],
-  [
-    "2a8648ce3d040303",
-    "sha384"
-  ],
-  [
-    "2a8648ce3d040304",
-    "sha512"
-  ],
-  [
-    "2b6570",
-    null
-  ]
+  ["2a864886f70d010104", "md5"],
+  ["2a864886f70d010105", "sha1"],
+  ["2a864886f70d01010b", "sha256"],
+  ["2a864886f70d01010c", "sha384"],
+  ["2a864886f70d01010d", "sha512"],
+  ["2a8648ce3d0401", "sha1"],
+  ["2a8648ce3d040302", "sha256"],
+  ["2a8648ce3d040303", "sha384"],
+  ["2a8648ce3d040304", "sha512"],
+  ["2b6570", null]
 ]);
 var PSS_SALT_BYTES = {
   sha256: 32,
@@ -20915,9 +20361,7 @@ function isSignedWith({ signatureAlgorithm, signedPart, signature }, key) {
   if (hash !== "sha256" || key.asymmetricKeyDetails?.namedCurve !== "secp521r1") {
     return (0, import_node_crypto.verify)(hash, signedPart, key, signature);
   }
-  const { x = "", y = "" } = key.export({
-    format: "jwk"
-  });
+  const { x = "", y = "" } = key.export({ format: "jwk" });
   const point = import_node_buffer3.Buffer.concat([
     UNCOMPRESSED,
     import_node_buffer3.Buffer.from(x, "base64url"),
@@ -20935,10 +20379,7 @@ function isSignedWith({ signatureAlgorithm, signedPart, signature }, key) {
 var CHAIN_LENGTH_MAX = 10;
 var SIGNATURES_MAX = 40;
 function chainOf(leaf, intermediates, trusted) {
-  const candidates = [
-    ...trusted,
-    ...intermediates.filter(({ isCa }) => isCa)
-  ];
+  const candidates = [...trusted, ...intermediates.filter(({ isCa }) => isCa)];
   let best;
   let signatures = 0;
   const issuersOf = (chain, cas) => {
@@ -20950,16 +20391,11 @@ function chainOf(leaf, intermediates, trusted) {
     const last2 = chain.at(-1);
     const isTrusted = trusted.some(({ der }) => der.equals(last2.der));
     const issuers = chain.length >= CHAIN_LENGTH_MAX || isTrusted && isRoot(last2) ? [] : issuersOf(chain, isTrusted ? trusted : candidates);
-    for (const issuer of issuers) extend([
-      ...chain,
-      issuer
-    ]);
+    for (const issuer of issuers) extend([...chain, issuer]);
     if (!isTrusted || issuers.length > 0) return;
     if (best === void 0 || endOf(chain) > endOf(best)) best = chain;
   };
-  extend([
-    leaf
-  ]);
+  extend([leaf]);
   return best;
 }
 function endOf(chain) {
@@ -21054,9 +20490,7 @@ function* fileChunks(path) {
     }
   } catch (cause) {
     const problem = FILE_PROBLEMS[systemCode(cause)] ?? messageOf(cause);
-    throw new KvError("invalid", `${path}: cannot be read: ${problem}`, {}, {
-      cause
-    });
+    throw new KvError("invalid", `${path}: cannot be read: ${problem}`, {}, { cause });
   } finally {
     if (file !== void 0) (0, import_node_fs.closeSync)(file);
   }
@@ -21157,9 +20591,7 @@ var Listeners = class {
     };
   };
   emit(...what) {
-    for (const listener of this.#copy ??= [
-      ...this.#all
-    ]) listener(...what);
+    for (const listener of this.#copy ??= [...this.#all]) listener(...what);
   }
 };
 
@@ -21537,9 +20969,7 @@ var Trouble = class {
   /** Notes that the fault is gone. If the status has had it, the log says so. */
   resolve() {
     if (this.#episode?.logged !== void 0 && this.lasting !== void 0) {
-      this.world.log("info", "a trouble is over", {
-        trouble: this.name
-      });
+      this.world.log("info", "a trouble is over", { trouble: this.name });
     }
     this.clear();
   }
@@ -21637,9 +21067,7 @@ function namesOf(certificate) {
 function checkServerName(certificate) {
   if (identityOf(certificate).isMember) return void 0;
   const error = new Error(`${SERVER_NAME} is not among the altnames of the server's certificate`);
-  return Object.assign(error, {
-    code: "ERR_TLS_CERT_ALTNAME_INVALID"
-  });
+  return Object.assign(error, { code: "ERR_TLS_CERT_ALTNAME_INVALID" });
 }
 var CERTIFICATE_FILES = {
   ca: "ca.crt",
@@ -21771,9 +21199,7 @@ var Certificates = class {
       throw invalid3(`${what}, but ZooKeeper grants access only to "${this.subject}". Keep the subject`);
     }
     this.#current = next;
-    this.world.log("info", "new certificates are used", {
-      directory: this.directory
-    });
+    this.world.log("info", "new certificates are used", { directory: this.directory });
     this.#changed.emit();
   }
   #checkExpiry() {
@@ -21798,9 +21224,7 @@ var Certificates = class {
     } catch (error) {
       if (!isMissingFile(error)) throw error;
       const way = "The tls setting names a directory with the files that kv cert makes";
-      throw new KvError("invalid", `${messageOf(error)}. ${way}`, {}, {
-        cause: error
-      });
+      throw new KvError("invalid", `${messageOf(error)}. ${way}`, {}, { cause: error });
     }
   }
   /** Runs the checks that apply to clients and servers alike: that the key matches, the usages, and the expiry. */
@@ -21819,12 +21243,7 @@ var Certificates = class {
     }
     const chain = leaf && chainOf(leaf, intermediates, trusted);
     const lastCa = trusted.reduce((last2, each) => each.notAfterMs > last2.notAfterMs ? each : last2);
-    const limiting = firstToExpire(chain ?? (leaf === void 0 ? [
-      lastCa
-    ] : [
-      leaf,
-      lastCa
-    ]));
+    const limiting = firstToExpire(chain ?? (leaf === void 0 ? [lastCa] : [leaf, lastCa]));
     if (limiting.notAfterMs <= this.world.clock.wallMs()) {
       const what = limiting === leaf ? "the certificate" : "the CA certificate";
       throw invalid3(`${what} in ${this.#pathOf(limiting, files)} expired on ${dateOf(limiting.notAfterMs)}`);
@@ -21934,7 +21353,9 @@ var Chunks = class extends Map {
   /** The text that ends here, while the map has it. A node without one has children, unless it is the root. */
   text;
   constructor(parent, chunk = "") {
-    super(), this.parent = parent, this.chunk = chunk;
+    super();
+    this.parent = parent;
+    this.chunk = chunk;
   }
 };
 var TextMap = class {
@@ -21980,10 +21401,7 @@ var TextMap = class {
     return this.#values.values();
   }
   entries() {
-    return this.#values.entries().map(([key, value]) => [
-      textOf2(key),
-      value
-    ]);
+    return this.#values.entries().map(([key, value]) => [textOf2(key), value]);
   }
   [Symbol.iterator]() {
     return this.entries();
@@ -22105,9 +21523,7 @@ function verifiedServer(ca, checkName) {
     checkServerIdentity(_, certificate) {
       const problem = IS_DENO ? problemOf(() => certificate, ca, "serverAuth") : void 0;
       if (problem === void 0) return checkName(certificate);
-      return Object.assign(new Error(`the server's certificate ${problem}`), {
-        code: "CERT_REJECTED"
-      });
+      return Object.assign(new Error(`the server's certificate ${problem}`), { code: "CERT_REJECTED" });
     }
   };
 }
@@ -22161,32 +21577,24 @@ function verifiedChain(sent, trusted, usage2, nowMs) {
   return keepsToConstraints(chain, usage2) ? chain : "is one that its CA may not issue";
 }
 function encodingsOf(peer) {
-  const linked = [
-    peer
-  ];
+  const linked = [peer];
   while (linked.length < CHAIN_LENGTH_MAX) {
     const next = linked.at(-1).issuerCertificate;
     if (!next || linked.includes(next)) break;
     linked.push(next);
   }
-  return linked.flatMap(({ raw }) => raw === void 0 ? [] : [
-    import_node_buffer5.Buffer.from(raw)
-  ]);
+  return linked.flatMap(({ raw }) => raw === void 0 ? [] : [import_node_buffer5.Buffer.from(raw)]);
 }
 function base64Of(bytes) {
   return bytes.toString("base64");
 }
 function trustedIn(pem) {
   const blocks = pem.matchAll(/-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----([^-]*)/g);
-  return [
-    ...blocks
-  ].flatMap(([, base64]) => parsedIfPossible(import_node_buffer5.Buffer.from(base64, "base64")));
+  return [...blocks].flatMap(([, base64]) => parsedIfPossible(import_node_buffer5.Buffer.from(base64, "base64")));
 }
 function parsedIfPossible(der) {
   try {
-    return [
-      parseCertificate(der)
-    ];
+    return [parseCertificate(der)];
   } catch {
     return [];
   }
@@ -22198,26 +21606,14 @@ var import_grpc_js = require("@grpc/grpc-js");
 // core/rpc/protocols.ts
 var TELLING_BYTES = 5;
 var BEGINNINGS = [
-  [
-    "redis",
-    /^-[A-Z]{2}/
-  ],
-  [
-    "http",
-    /^HTTP\//
-  ],
+  ["redis", /^-[A-Z]{2}/],
+  ["http", /^HTTP\//],
   // A SETTINGS frame: three bytes of length, and its type.
   // deno-lint-ignore no-control-regex
-  [
-    "http2",
-    /^\x00\x00.\x04/s
-  ],
+  ["http2", /^\x00\x00.\x04/s],
   // An alert record, and the major version.
   // deno-lint-ignore no-control-regex
-  [
-    "tls",
-    /^\x15\x03/
-  ]
+  ["tls", /^\x15\x03/]
 ];
 function protocolOf(first) {
   if (first.length < TELLING_BYTES) return void 0;
@@ -22247,7 +21643,9 @@ var GuardedCredentials = class extends import_grpc_js.ChannelCredentials {
   inner;
   listener;
   constructor(inner, listener) {
-    super(), this.inner = inner, this.listener = listener;
+    super();
+    this.inner = inner;
+    this.listener = listener;
   }
   _isSecure() {
     return this.inner._isSecure();
@@ -22461,9 +21859,7 @@ var FramedSocket = class {
     }
     this.#bytes = bytes.length - at;
     if (this.#bytes === 0) this.#turns = 0;
-    this.#chunks = this.#bytes === 0 ? [] : [
-      at === 0 ? bytes : bytes.slice(at)
-    ];
+    this.#chunks = this.#bytes === 0 ? [] : [at === 0 ? bytes : bytes.slice(at)];
   }
   /**
    * Returns the body length of the frame whose header starts at `at`: 0 while the header is incomplete, and undefined
@@ -22501,7 +21897,12 @@ var DirectClient = class extends FramedSocket {
   #ticksWithoutReply;
   #ticksSinceWrite;
   constructor(socket, clock, target, listener) {
-    super(socket, clock), this.target = target, this.listener = listener, this.isUnderstood = false, this.#ticksWithoutReply = 0, this.#ticksSinceWrite = 0;
+    super(socket, clock);
+    this.target = target;
+    this.listener = listener;
+    this.isUnderstood = false;
+    this.#ticksWithoutReply = 0;
+    this.#ticksSinceWrite = 0;
     socket.on("error", (error) => this.#lost(messageOf(error) || `${error.code}`));
     socket.once("close", () => this.#lost("it closed the connection"));
     this.write(Frame.Open, openBody(target.path, target.token));
@@ -22695,9 +22096,7 @@ var Channel = class {
     return !DIRECT_PATHS.has(path) && this.clock.monotonicMs() - this.#repliedAtMs < OPEN_TIMEOUT_MS;
   }
   call(path, request, timeoutMs) {
-    const options = {
-      deadline: this.clock.wallMs() + timeoutMs
-    };
+    const options = { deadline: this.clock.wallMs() + timeoutMs };
     this.#waitingSinceMs ??= this.clock.monotonicMs();
     return new Promise((resolve, reject) => {
       const call = this.#client.makeUnaryRequest(path, same, same, request, this.#metadata(), options, (error, reply) => {
@@ -22810,9 +22209,7 @@ function connectTo(address, certificates) {
     ca,
     servername: SERVER_NAME,
     ...verifiedServer(ca, checkServerName),
-    ALPNProtocols: [
-      "h2"
-    ],
+    ALPNProtocols: ["h2"],
     minVersion: "TLSv1.3"
   }).setNoDelay();
 }
@@ -22970,9 +22367,7 @@ var CertificateDates = class {
     const { promise, resolve } = Promise.withResolvers();
     const options = {
       servername: SERVER_NAME,
-      ALPNProtocols: [
-        "h2"
-      ],
+      ALPNProtocols: ["h2"],
       rejectUnauthorized: false
     };
     const socket = import_node_tls2.default.connect({
@@ -22980,10 +22375,7 @@ var CertificateDates = class {
       ...options
     });
     socket.once("secureConnect", () => resolve(wrongDateAt(socket)));
-    for (const event of [
-      "error",
-      "close"
-    ]) socket.on(event, () => resolve(void 0));
+    for (const event of ["error", "close"]) socket.on(event, () => resolve(void 0));
     const cancel = this.clock.after(PROBE_TIMEOUT_MS, () => resolve(void 0));
     return promise.finally(() => {
       cancel();
@@ -23162,9 +22554,7 @@ function connect(addresses, options = {}) {
     log
   }, transition);
   try {
-    const credentials2 = login && credentialsOf(login, certificates && {
-      isServer: certificates.namesServer
-    });
+    const credentials2 = login && credentialsOf(login, certificates && { isServer: certificates.namesServer });
     const { password, ...rest } = {
       ...others,
       ...credentials2
@@ -23188,7 +22578,10 @@ var KvError2 = class extends Error {
   outcome;
   name;
   constructor(code, outcome, message, options) {
-    super(message, options), this.code = code, this.outcome = outcome, this.name = "KvError";
+    super(message, options);
+    this.code = code;
+    this.outcome = outcome;
+    this.name = "KvError";
   }
 };
 function invalid4(message, options) {
@@ -23198,14 +22591,8 @@ function publicError(error, signal) {
   if (!(error instanceof KvError)) return error;
   const outcome = error.code === "outcome-unknown" ? "unknown" : "not done";
   const { code } = error instanceof PartialFailure ? error.failure : error;
-  const result = signal?.aborted ? new KvError2("aborted", outcome, error.message, {
-    cause: signal.reason
-  }) : new KvError2(code, outcome, error.message, {
-    cause: error
-  });
-  return error instanceof PartialFailure ? Object.assign(result, {
-    deleted: error.count
-  }) : result;
+  const result = signal?.aborted ? new KvError2("aborted", outcome, error.message, { cause: signal.reason }) : new KvError2(code, outcome, error.message, { cause: error });
+  return error instanceof PartialFailure ? Object.assign(result, { deleted: error.count }) : result;
 }
 function tagOf(value) {
   return Object.prototype.toString.call(value).slice("[object ".length, -1);
@@ -23222,16 +22609,10 @@ function describe2(value) {
 var ESCAPE_BASE = 56320;
 var ESCAPE = /([\udc80-\udcff])/u;
 var encoder3 = new TextEncoder();
-var decoder2 = new TextDecoder("utf-8", {
-  ignoreBOM: true
-});
+var decoder2 = new TextDecoder("utf-8", { ignoreBOM: true });
 function bytesOfName(name) {
   if (name.isWellFormed()) return encoder3.encode(name);
-  const bytesOf2 = (part, i) => i % 2 === 1 ? [
-    part.charCodeAt(0) - ESCAPE_BASE
-  ] : [
-    ...encoder3.encode(part)
-  ];
+  const bytesOf2 = (part, i) => i % 2 === 1 ? [part.charCodeAt(0) - ESCAPE_BASE] : [...encoder3.encode(part)];
   return Uint8Array.from(name.split(ESCAPE).flatMap(bytesOf2));
 }
 function nameOf2(key) {
@@ -23273,9 +22654,7 @@ function viewOf(source, what) {
   try {
     return ArrayBuffer.isView(source) ? new Uint8Array(source.buffer, source.byteOffset, source.byteLength) : new Uint8Array(source, 0, source.byteLength);
   } catch (cause) {
-    throw invalid4(`${what} is a detached buffer: its bytes were transferred elsewhere`, {
-      cause
-    });
+    throw invalid4(`${what} is a detached buffer: its bytes were transferred elsewhere`, { cause });
   }
 }
 var Namespace = class {
@@ -23338,9 +22717,7 @@ function checkedLeader(name, found) {
 }
 
 // core/client/package/entry.ts
-var decoder3 = new TextDecoder("utf-8", {
-  ignoreBOM: true
-});
+var decoder3 = new TextDecoder("utf-8", { ignoreBOM: true });
 var INSPECT = Symbol.for("nodejs.util.inspect.custom");
 var Entry = class {
   key;
@@ -23370,18 +22747,12 @@ var Entry = class {
   [INSPECT]() {
     const { key, bytes, version, ttlMs } = this;
     const text = this.text();
-    const value = text.includes("\uFFFD") ? {
-      bytes
-    } : {
-      text
-    };
+    const value = text.includes("\uFFFD") ? { bytes } : { text };
     return {
       key,
       ...value,
       version,
-      ...ttlMs === void 0 ? {} : {
-        ttlMs
-      }
+      ...ttlMs === void 0 ? {} : { ttlMs }
     };
   }
 };
@@ -23398,18 +22769,14 @@ function publicLeader({ token, value }) {
   };
 }
 function changeOf(change, namespace) {
-  if (change.type === "ready" || change.type === "gap") return {
-    type: change.type
-  };
+  if (change.type === "ready" || change.type === "gap") return { type: change.type };
   const key = namespace.nameOf(change.key);
   if (change.type === "put") return {
     type: "put",
     entry: new Entry(key, change)
   };
   const { type, version, expired } = change;
-  const keyBytes = {
-    get: () => bytesOfName(key)
-  };
+  const keyBytes = { get: () => bytesOfName(key) };
   return Object.defineProperty({
     type,
     key,
@@ -23419,18 +22786,9 @@ function changeOf(change, namespace) {
 }
 
 // core/client/package/options.ts
-var NUMBER = [
-  "a number",
-  (value) => typeof value === "number" && !Number.isNaN(value)
-];
-var BOOLEAN = [
-  "true or false",
-  (value) => typeof value === "boolean"
-];
-var STRING = [
-  "a string",
-  (value) => typeof value === "string"
-];
+var NUMBER = ["a number", (value) => typeof value === "number" && !Number.isNaN(value)];
+var BOOLEAN = ["true or false", (value) => typeof value === "boolean"];
+var STRING = ["a string", (value) => typeof value === "string"];
 var LOG_LEVELS = [
   "debug",
   "info",
@@ -23439,19 +22797,13 @@ var LOG_LEVELS = [
 ];
 var TYPES = {
   timeoutMs: NUMBER,
-  signal: [
-    "an AbortSignal",
-    isSignal
-  ],
+  signal: ["an AbortSignal", isSignal],
   ttlMs: NUMBER,
   keepTtl: BOOLEAN,
   ifVersion: NUMBER,
   ifAbsent: BOOLEAN,
   waitMs: NUMBER,
-  after: [
-    "a key",
-    () => true
-  ],
+  after: ["a key", () => true],
   limit: NUMBER,
   keysOnly: BOOLEAN,
   reverse: BOOLEAN,
@@ -23461,23 +22813,11 @@ var TYPES = {
   token: STRING,
   user: STRING,
   password: STRING,
-  db: [
-    "a whole number from 0",
-    (value) => typeof value === "number" && value === value >>> 0
-  ],
-  logLevel: [
-    `one of ${LOG_LEVELS.join(", ")}`,
-    (value) => LOG_LEVELS.includes(value)
-  ],
-  pingPeriodMs: [
-    "a number above 0",
-    (value) => typeof value === "number" && value > 0 && value < Infinity
-  ]
+  db: ["a whole number from 0", (value) => typeof value === "number" && value === value >>> 0],
+  logLevel: [`one of ${LOG_LEVELS.join(", ")}`, (value) => LOG_LEVELS.includes(value)],
+  pingPeriodMs: ["a number above 0", (value) => typeof value === "number" && value > 0 && value < Infinity]
 };
-var CALL = [
-  "timeoutMs",
-  "signal"
-];
+var CALL = ["timeoutMs", "signal"];
 var ACCEPTED = {
   connect: [
     "timeoutMs",
@@ -23504,24 +22844,13 @@ var ACCEPTED = {
     "ifAbsent",
     ...CALL
   ],
-  add: [
-    "ttlMs",
-    ...CALL
-  ],
+  add: ["ttlMs", ...CALL],
   ttl: CALL,
-  expire: [
-    "ifVersion",
-    ...CALL
-  ],
-  persist: [
-    "ifVersion",
-    ...CALL
-  ],
+  expire: ["ifVersion", ...CALL],
+  persist: ["ifVersion", ...CALL],
   transact: CALL,
   "tx.get": [],
-  "tx.put": [
-    "ttlMs"
-  ],
+  "tx.put": ["ttlMs"],
   "tx.delete": [],
   list: [
     "after",
@@ -23533,12 +22862,8 @@ var ACCEPTED = {
   ],
   count: CALL,
   deleteAll: CALL,
-  watch: [
-    "signal"
-  ],
-  resumeWatch: [
-    "signal"
-  ],
+  watch: ["signal"],
+  resumeWatch: ["signal"],
   "the argument { prefix }": [],
   lock: [
     "ttlMs",
@@ -23551,13 +22876,8 @@ var ACCEPTED = {
     ...CALL
   ],
   leader: CALL,
-  watchLeader: [
-    "signal"
-  ],
-  session: [
-    "ttlMs",
-    ...CALL
-  ],
+  watchLeader: ["signal"],
+  session: ["ttlMs", ...CALL],
   "session.put": [
     "ifAbsent",
     "ifVersion",
@@ -23650,9 +22970,7 @@ function encodeValue(value) {
     return json;
   } catch (cause) {
     if (cause instanceof KvError2) throw cause;
-    throw invalid4(`the value cannot be stored as JSON: ${messageOf(cause).split("\n")[0]}`, {
-      cause
-    });
+    throw invalid4(`the value cannot be stored as JSON: ${messageOf(cause).split("\n")[0]}`, { cause });
   }
 }
 function isBinary(value) {
@@ -23813,9 +23131,7 @@ var ConnectedKv = class {
   list(prefix, given) {
     const checked = deferErrors(() => {
       const { after, ...options } = this.#options("list", given);
-      const start = after === void 0 ? {} : {
-        after: this.#full(after, "the option after")
-      };
+      const start = after === void 0 ? {} : { after: this.#full(after, "the option after") };
       return {
         full: this.#full(prefix, "the prefix"),
         options: {
@@ -23855,9 +23171,7 @@ var ConnectedKv = class {
     return this.#follow(() => {
       const target = this.#watched(what);
       const { signal } = this.#options("watch", given);
-      const open = (client, signal2) => mapped(client.watch(target, {
-        signal: signal2
-      }), (change) => changeOf(change, this.#namespace));
+      const open = (client, signal2) => mapped(client.watch(target, { signal: signal2 }), (change) => changeOf(change, this.#namespace));
       return {
         open,
         signal
@@ -23868,9 +23182,7 @@ var ConnectedKv = class {
     return this.#follow(() => {
       const target = this.#watched(what);
       const text = checkedText(cursor2 ?? "", "the cursor");
-      const open = (client, signal) => mapped(client.resumeWatch(target, text, {
-        signal
-      }), (event) => event.type === "reset" || event.type === "cursor" ? event : changeOf(event, this.#namespace));
+      const open = (client, signal) => mapped(client.resumeWatch(target, text, { signal }), (event) => event.type === "reset" || event.type === "cursor" ? event : changeOf(event, this.#namespace));
       return {
         open,
         signal: this.#options("resumeWatch", given).signal
@@ -23882,9 +23194,7 @@ var ConnectedKv = class {
     if (!isPrefix) return this.#namespace.key(what).full;
     const { prefix, ...others } = what;
     this.#options("the argument { prefix }", others);
-    return {
-      prefix: this.#full(prefix, "the prefix")
-    };
+    return { prefix: this.#full(prefix, "the prefix") };
   }
   /** Checks the arguments of a watch now, by `check`, and returns its events. The watch starts at the first `next`. */
   #follow(check) {
@@ -23934,9 +23244,7 @@ var ConnectedKv = class {
   watchLeader(name, given) {
     return this.#follow(() => {
       const full = this.#electionKey(name);
-      const open = (client, signal) => mapped(leadersOf(client, full, {
-        signal
-      }), (leader) => leader && publicLeader(leader));
+      const open = (client, signal) => mapped(leadersOf(client, full, { signal }), (leader) => leader && publicLeader(leader));
       return {
         open,
         signal: this.#options("watchLeader", given).signal
@@ -24008,10 +23316,7 @@ var ConnectedKv = class {
     if (this.#cleanups.size > 0) {
       const grace = Promise.withResolvers();
       const cancel = this.#ports.clock.after(CLOSE_GRACE_MS, grace.resolve);
-      await Promise.race([
-        Promise.all(this.#cleanups),
-        grace.promise
-      ]);
+      await Promise.race([Promise.all(this.#cleanups), grace.promise]);
       cancel();
     }
     this.#drop();
@@ -24041,19 +23346,13 @@ var ConnectedKv = class {
         version
       };
       const elapsedMs = this.#ports.clock.monotonicMs() - startMs;
-      const rest = options.timeoutMs === void 0 ? {} : {
-        timeoutMs: Math.max(1, options.timeoutMs - elapsedMs)
-      };
-      const signal = options.signal === void 0 ? {} : {
-        signal: options.signal
-      };
+      const rest = options.timeoutMs === void 0 ? {} : { timeoutMs: Math.max(1, options.timeoutMs - elapsedMs) };
+      const signal = options.signal === void 0 ? {} : { signal: options.signal };
       const current = present ?? (version > 0 ? await client.get(full, {
         ...rest,
         ...signal
       }) : void 0);
-      return current === void 0 ? {
-        ok: false
-      } : {
+      return current === void 0 ? { ok: false } : {
         ok: false,
         current: new Entry(name, current)
       };
@@ -24138,9 +23437,7 @@ function connect2(addresses, options) {
 }
 function addressList(addresses) {
   if (addresses === void 0 || addresses === null) return void 0;
-  const all = Array.isArray(addresses) ? addresses : [
-    addresses
-  ];
+  const all = Array.isArray(addresses) ? addresses : [addresses];
   for (const each of all) {
     if (typeof each === "string") continue;
     const hint = typeof each === "object" ? ". Options are the second argument" : "";
