@@ -413,8 +413,9 @@ export class Replicator {
       if (follower.counts || !isWanted(follower, wanted, ringMembers)) continue;
       const lagMs = follower.joinLagMs(owner.due, wanted.mayBeLate?.includes(follower) ?? false, nowMs);
       if (lagMs === undefined) continue;
-      // The lag is sampled once per heartbeat, and the proposal follows at another one.
-      return owner.waitFor(follower, lagMs + 3 * this.#heartbeatMs);
+      // The lag is sampled once per heartbeat. It may be that of one fsync, while the newest record has just missed the
+      // next one, and so waits for two. The proposal follows at another heartbeat.
+      return owner.waitFor(follower, 2 * (lagMs + this.#heartbeatMs) + this.#heartbeatMs);
     }
   }
 

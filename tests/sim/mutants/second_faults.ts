@@ -26,6 +26,13 @@ export const SECOND_FAULT_MUTANTS: readonly Mutant[] = [
     '"isSlow", "lacksDisk"]',
     "new keys are refused although two machines have room",
   ]]),
+  ...mutantsOf("core/replication", { test, filter: "while deletes go on" }, [[
+    "second fault: commits wait for only one fsync of the straggler that is to join",
+    "replicator.ts",
+    "2 * (lagMs + this.#heartbeatMs) + this.#heartbeatMs",
+    "lagMs + 3 * this.#heartbeatMs",
+    "it never joins, so new keys are refused although two machines have room",
+  ]]),
   ...mutantsOf("core/replication", { test, filter: "also if minInSync is 1" }, [[
     "second fault: the last follower leaves before the straggler joins",
     "changes.ts",

@@ -85,6 +85,22 @@ for (const [name, slowness] of Object.entries(SLOWNESSES)) {
   });
 }
 
+for (const syncMs of [350, 400, 550, 700, 850]) {
+  Deno.test(`second faults: a straggler with fsyncs of ${syncMs} ms joins while deletes go on`, async () => {
+    const { stage, owner, slow } = await besideStraggler(SLOWNESSES["a slow disk"]!);
+    const { program, clock } = stage.cluster.clients[0]!;
+    const keys = Array.from({ length: 400 }, (_, i) => `old ${i}`);
+    for (const key of keys) await stage.put(key, "1");
+    // A full disk still takes these, so the straggler's disk never rests.
+    clock!.every(50, () => void program!.client.delete(keys.pop()!).catch(() => {}));
+    slow.disk!.delaySyncs(syncMs);
+    await stage.pass(3000);
+    // The next owner begins with the shortest wait for the straggler.
+    owner.disk!.full(FULL_BYTES);
+    await stage.until("it has joined", () => stage.inSync(0).includes(slow.name), 15_000);
+  });
+}
+
 Deno.test("second faults: of two stragglers, the much faster one is in sync", async () => {
   const { three, other, isReplaced } = await besideStraggler(lateBy(200));
   other.disk!.delaySyncs(450);
