@@ -156,7 +156,11 @@ Deno.test("a move takes a random mix of keys and users along, after attempts tha
     await here.send("SELECT", `${still[0]!.db}`);
     await Promise.all(here.pipeline([["DEL", still[0]!.key], ["SELECT", "0"]]));
     const beforeSeal = (await callOff(from, to, random)).split("sealed: ")[0]!;
-    assertMatch(beforeSeal, /shop has lost at the target what this cluster has revoked/);
+    // It is replaced if its rights have changed too.
+    assertMatch(
+      beforeSeal,
+      /shop (has lost at the target what this cluster has revoked|was replaced at the target)/,
+    );
     assertMatch(beforeSeal, /the user guest0 was removed at the target/);
 
     const move = stack.use(new KvProcess([...moveArgs(from, to), "--replace-users", "--pause-max", "1m"]));
