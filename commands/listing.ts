@@ -136,9 +136,11 @@ and KV_WATCH_VERSION. If it fails, the watch ends with its exit code.`,
       refuseTyped(typed, ["output"], (flag) => `${flag} has no effect with a command: leave it out`);
     }
     const stop = new AbortController();
-    const changes = (await connect()).databases.watch(db, { prefix: bytesOf(args[0] ?? "") }, {
-      signal: stop.signal,
-    });
+    const changes = (await connect()).databases.watch(
+      db,
+      { prefix: bytesOf(args[0] ?? "") },
+      { signal: stop.signal },
+    );
     using supervisor = hasCommand ? new (await import("./process/child.ts")).Supervisor(io) : undefined;
     if (supervisor === undefined) void stopSignal(io, ["SIGINT", "SIGTERM"], "").then(() => stop.abort());
     else supervisor.stopped.addEventListener("abort", () => stop.abort());

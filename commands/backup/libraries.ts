@@ -72,9 +72,14 @@ export async function loadLibraries(
       if (!(cause instanceof ReplyError && ["ERR", "NOPERM"].includes(cause.kind))) throw cause;
       const problem = `the function library ${name} cannot be loaded: ${cause.message}`;
       if (skips) io.err(`warning: ${problem}`);
-      else {throw new KvError("invalid", `${problem}. No key was put; ${skipAdvice} leaves it out`, {}, {
-          cause,
-        });}
+      else {
+        throw new KvError(
+          "invalid",
+          `${problem}. No key was put; ${skipAdvice} leaves it out`,
+          {},
+          { cause },
+        );
+      }
     }
   }
 }

@@ -177,9 +177,11 @@ function entryOf(
     const shown = excerpt(name);
     if (fields[name] === null || !LOOKS_LIKE_TTL.test(name.toLowerCase().replaceAll(/[-_ ]/g, ""))) {
       ignore(shown);
-    } else {throw new FieldError(
+    } else {
+      throw new FieldError(
         `the field "${shown}" is unknown. A TTL goes in "ttlMs", in milliseconds from now`,
-      );}
+      );
+    }
   }
   const ttlMs = fields["ttlMs"] ?? undefined;
   if (ttlMs === undefined || (typeof ttlMs === "number" && ttlMs > 0)) {

@@ -31,9 +31,12 @@ export async function caughtUp({ connect }: Context, catalog: Catalog): Promise<
     if (!(cause instanceof KvError)) throw cause;
     const problem = `the archive may lack the newest flush: ${cause.message}`;
     const way = "Nothing was restored. Try again, or give --at a cut that kv archive list shows";
-    throw new KvError(cause.code === "refused" ? "refused" : "unavailable", `${problem}. ${way}`, {}, {
-      cause,
-    });
+    throw new KvError(
+      cause.code === "refused" ? "refused" : "unavailable",
+      `${problem}. ${way}`,
+      {},
+      { cause },
+    );
   }
   return await Catalog.open(catalog.archive);
 }

@@ -36,8 +36,11 @@ export async function markForUndo(
       `this restore could not be undone, since the archive has not stored a mark: ${cause.message}`;
     if (!restore.options.replaces || restore.presentKeys === 0) return io.err(`warning: ${problem}`);
     const code = cause.code === "outcome-unknown" ? "unavailable" : cause.code;
-    throw new KvError(code, `${problem}. Nothing was restored. To go on without a mark, add --mark no`, {}, {
-      cause,
-    });
+    throw new KvError(
+      code,
+      `${problem}. Nothing was restored. To go on without a mark, add --mark no`,
+      {},
+      { cause },
+    );
   }
 }

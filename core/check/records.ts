@@ -184,9 +184,12 @@ export function recordOf(text: string, place: string): OperationRecord {
     if (typeof parsed !== "object" || parsed === null) throw new Error("not a JSON object");
     return new LineReader(parsed as Readonly<Record<string, unknown>>).record();
   } catch (error) {
-    throw new KvError("invalid", `${place} is not a valid operation of a history: ${messageOf(error)}`, {}, {
-      cause: error,
-    });
+    throw new KvError(
+      "invalid",
+      `${place} is not a valid operation of a history: ${messageOf(error)}`,
+      {},
+      { cause: error },
+    );
   }
 }
 

@@ -59,10 +59,12 @@ export async function* list(
       for (const { entry, atMs } of entries) {
         if (signal?.aborted) scope.signal.throwIfAborted();
         if (entry.ttlMs === undefined) yield entry;
-        else {yield {
+        else {
+          yield {
             ...entry,
             ttlMs: Math.max(1, Math.ceil(entry.ttlMs - (context.clock.monotonicMs() - atMs))),
-          };}
+          };
+        }
       }
     }
   } finally {

@@ -137,9 +137,10 @@ function inSyncForMost(
   let best: RingMember | undefined;
   let most = 0;
   for (const standby of standbys) {
-    const count = slots.filter(({ slot, survivors }) =>
-      isIn(builtIfAny(answers, fitIfAny(ring, survivors), slot), standby.ref.id)
-    ).length;
+    const count =
+      slots.filter(({ slot, survivors }) =>
+        isIn(builtIfAny(answers, fitIfAny(ring, survivors), slot), standby.ref.id)
+      ).length;
     if (count > most) {
       best = standby;
       most = count;

@@ -34,8 +34,8 @@ export async function mayRetire(
  * then, an election may still need a majority of the former voters.
  */
 async function commitAnything(session: Session, path: string): Promise<void> {
-  await session.transaction([{ kind: "create", path, data: "", mode: "persistent" }, {
-    kind: "remove",
-    path,
-  }]);
+  await session.transaction([
+    { kind: "create", path, data: "", mode: "persistent" },
+    { kind: "remove", path },
+  ]);
 }

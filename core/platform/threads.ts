@@ -81,9 +81,12 @@ function newWorker(url: string, options: WorkerOptions): Worker {
   } catch (cause) {
     noThreads.report(cause);
     const way = "Check its limits of memory and of threads, such as ulimit -u and TasksMax";
-    throw new KvError("unavailable", `the server cannot start a thread: ${messageOf(cause)}. ${way}`, {}, {
-      cause,
-    });
+    throw new KvError(
+      "unavailable",
+      `the server cannot start a thread: ${messageOf(cause)}. ${way}`,
+      {},
+      { cause },
+    );
   }
 }
 

@@ -50,8 +50,10 @@ console.log(hardware());
 async function write(): Promise<void> {
   for (; isWriting; await pause(TICK_MS)) {
     const length = Math.ceil((performance.now() - startMs) * rate / 2000) - count;
-    const pair =
-      () => [["SET", `key:${Math.floor(keys * Math.random())}`, "v".repeat(100)], ["INCR", "count"]];
+    const pair = () => [
+      ["SET", `key:${Math.floor(keys * Math.random())}`, "v".repeat(100)],
+      ["INCR", "count"],
+    ];
     await source.send(Array.from({ length }, pair).flat());
     count = count + length;
     lastWriteMs = performance.now();

@@ -193,12 +193,10 @@ async function measureLargeDocuments(): Promise<void> {
   const kv = await Subject.start(parts);
   const words = Array.from({ length: 1_000_000 }, (_, i) => `word${i % 300_000}`);
   const messages = words.slice(0, 200_000).map((text, time) => ({ text, time }));
-  await kv.costOf(["HSET", "hash", "text", words.join(" ")], [
-    "JSON.SET",
-    "json",
-    "$",
-    JSON.stringify({ messages }),
-  ]);
+  await kv.costOf(
+    ["HSET", "hash", "text", words.join(" ")],
+    ["JSON.SET", "json", "$", JSON.stringify({ messages })],
+  );
   await kv.settle();
   reportCost("indexing a hash with a million words", await kv.build("h", "SCHEMA text TEXT", 1));
   const schema = "ON JSON SCHEMA $.messages[*].text AS text TAG $.messages[*].time AS time NUMERIC";

@@ -90,7 +90,9 @@ const MODES = {
 const NOTES = `Stores: ${STORES.map(({ name }) => name).join(", ")}
 Groups, each with its workloads:
 ${
-  GROUPS.map(({ name, workloads }) => `  ${name}: ${workloads.map(({ name }) => name).join(", ")}`).join("\n")
+  GROUPS.map(({ name, workloads }) => `  ${name}: ${workloads.map(({ name }) => name).join(", ")}`).join(
+    "\n",
+  )
 }
   failover
 Tables of --failover: ${TABLES.join(", ")}

@@ -26,9 +26,12 @@ async function volumeOfRedis(engine: Engine): Promise<string> {
 const STEPS: Readonly<Record<string, (engine: Engine) => Promise<void>>> = {
   async "every form of command serves a volume of Redis to other hosts"(engine) {
     for (
-      const words of [["redis-server"], ["valkey-server", "--appendonly", "yes"], ["--save", "60", "1"], [
-        "own.conf",
-      ]]
+      const words of [
+        ["redis-server"],
+        ["valkey-server", "--appendonly", "yes"],
+        ["--save", "60", "1"],
+        ["own.conf"],
+      ]
     ) {
       await using server = await Container.healthy(engine, [
         await volumeOfRedis(engine),

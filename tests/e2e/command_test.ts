@@ -46,12 +46,15 @@ Deno.test("commands without a cluster", async (t) => {
   await t.step("nothing listens: one line at once, and exit code 3", async () => {
     const addr = "127.0.0.1:1";
     const { code, out, err } = await runKv(["get", "a", "--addr", addr, "--timeout-ms", "600000"]);
-    assertEquals({ code, out, err }, {
-      code: 3,
-      out: "",
-      err:
-        `kv: no server answers at ${addr} (connection refused). Start kv server or kv up, or give another address\n`,
-    });
+    assertEquals(
+      { code, out, err },
+      {
+        code: 3,
+        out: "",
+        err:
+          `kv: no server answers at ${addr} (connection refused). Start kv server or kv up, or give another address\n`,
+      },
+    );
   });
   await t.step("KV_ADDR names the cluster", async () => {
     const { code, err } = await runKv(["get", "a"], { via: ["env", "KV_ADDR=127.0.0.1:1"] });

@@ -61,7 +61,7 @@ Deno.test(
         command,
         async () =>
           await redisReplies({ address: front.address, ca: machine.ca! }, `AUTH ${token}`, command) ===
-            `+OK ${wanted}`,
+          `+OK ${wanted}`,
       );
     await replies("SET a 7", "+OK");
     await becomes(nodes[0]!, "/cluster.json", 200, token);

@@ -219,11 +219,10 @@ Deno.test("every type passes through every tool", async (t) => {
   await t.step("clients find the modules", async () => {
     const probes = [["MODULE", "LIST"], ["HELLO"], ["INFO"]];
     for (const reply of await source.send(probes)) assertMatch(show(reply), /name\W+ReJSON\b.*name\W+bf\b/);
-    const [names, docs] = await source.send([["COMMAND", "LIST", "FILTERBY", "MODULE", "bf"], [
-      "COMMAND",
-      "DOCS",
-      "json.get",
-    ]]);
+    const [names, docs] = await source.send([
+      ["COMMAND", "LIST", "FILTERBY", "MODULE", "bf"],
+      ["COMMAND", "DOCS", "json.get"],
+    ]);
     assertEquals(names!.items!.length, 11);
     assertMatch(show(docs!), /"module" \$"ReJSON"/);
     const [info] = await source.send([["COMMAND", "INFO", "json.set", "ft.search"]]);

@@ -72,17 +72,17 @@ Deno.test("first load: nothing stays of a dump that is damaged or unfit", needs(
   const { dumpAfter } = await startRedis(stack);
   const damaged = await dumpAfter(["DEBUG", "POPULATE", "30000"], ["FUNCTION", "LOAD", LIBRARY]);
   damaged[damaged.length - 1]! ^= 1;
-  const unfit = await dumpAfter(["SELECT", "5"], ["SET", "k".repeat(101), "1"], [
-    "SADD",
-    "l".repeat(101),
-    "1",
-  ]);
-  const good = await dumpAfter(["FLUSHALL"], ["FUNCTION", "FLUSH"], ["SELECT", "0"], [
-    "DEBUG",
-    "POPULATE",
-    "20000",
-    "good",
-  ]);
+  const unfit = await dumpAfter(
+    ["SELECT", "5"],
+    ["SET", "k".repeat(101), "1"],
+    ["SADD", "l".repeat(101), "1"],
+  );
+  const good = await dumpAfter(
+    ["FLUSHALL"],
+    ["FUNCTION", "FLUSH"],
+    ["SELECT", "0"],
+    ["DEBUG", "POPULATE", "20000", "good"],
+  );
   const limits = ["--key-bytes-max", "100", "--maxmemory", "20mb", "--maxmemory-policy", "allkeys-lru"];
   const { server, file } = await startKv(stack, damaged, limits);
   assertEquals(await server.process.ended(), 6);

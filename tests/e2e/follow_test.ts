@@ -91,10 +91,14 @@ Deno.test("follow: refusals, users, and a command that cannot be applied", needs
     await server.ask("AUTH ada hush", "GET b", "REPLICAOF NO ONE"),
     /-NOPERM.* -NOPERM only an admin/,
   );
-  await source.send([["INCR", "a"], ["MULTI"], ["INCR", "a"], ["SET", "k".repeat(70_000), 1], ["EXEC"], [
-    "INCR",
-    "a",
-  ]]);
+  await source.send([
+    ["INCR", "a"],
+    ["MULTI"],
+    ["INCR", "a"],
+    ["SET", "k".repeat(70_000), 1],
+    ["EXEC"],
+    ["INCR", "a"],
+  ]);
   assertEquals(await follower.ended(), 5, follower.err);
   assertMatch(follower.err, /cannot be applied at offset \d+: the key has 70000 bytes/);
   assertMatch(await server.ask("INCR a"), /^-READONLY/);

@@ -47,12 +47,12 @@ Deno.test("databases: 1,025 are served, kept, and copied by every tool", async (
   }).output();
   await Deno.writeFile(rdb, exported.stdout);
   await kv("archive", "mark", "full", ...cluster);
-  const ways = [["restore", backup], ["import", lines], ["import", rdb], [
-    "restore",
-    archive,
-    "--at",
-    "full",
-  ]];
+  const ways = [
+    ["restore", backup],
+    ["import", lines],
+    ["import", rdb],
+    ["restore", archive, "--at", "full"],
+  ];
   for (const way of ways) {
     assertEquals(await server.ask("FLUSHALL", "SELECT 1024", "DBSIZE"), "+OK +OK :0");
     await kv(...way, ...cluster);

@@ -140,12 +140,10 @@ serverTest("tls-port asks clients for a certificate of its CA", async (dir, port
   const tls = ["--tls", "--cacert", "ours/ca.crt"];
   const as = (certs: string) =>
     ping(...tls, "--cert", `${certs}/node/tls.crt`, "--key", `${certs}/node/tls.key`);
-  assertEquals([await ping(), await ping(...tls), await as("other"), await as("ours")], [
-    false,
-    false,
-    false,
-    true,
-  ]);
+  assertEquals(
+    [await ping(), await ping(...tls), await as("other"), await as("ours")],
+    [false, false, false, true],
+  );
 });
 
 serverTest("passwords leave the process list, and still work", async (_, port, flags) => {
@@ -259,10 +257,11 @@ serverTest("SAVE, BGSAVE, redis-cli --rdb and an export give a Redis its keys", 
 serverTest("after a restart the directives decide on notifications", async (_, __, flags) => {
   const name = "notify-keyspace-events";
   for (
-    const [more, wanted] of [[[], /\$0\s+\+OK$/], [[`--${name}`, "Ex"], / xE \+OK$/], [
-      [],
-      /\$0\s+\+OK$/,
-    ]] as const
+    const [more, wanted] of [
+      [[], /\$0\s+\+OK$/],
+      [[`--${name}`, "Ex"], / xE \+OK$/],
+      [[], /\$0\s+\+OK$/],
+    ] as const
   ) {
     await using server = new ServerMachine([...flags, ...more]);
     await server.process.ready("redis");

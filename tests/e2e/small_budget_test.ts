@@ -58,14 +58,10 @@ inContainer("what cannot fit is refused, and has done nothing", async (redis) =>
   const excesses = {
     "a MULTI": [["multi"], ["incr", "n"], ...times(200, () => ["get", "big"]), ["exec"]],
     "a long string": [["get", "sparse"]],
-    "a long string by a pattern": [["rpush", "names", "sparse"], [
-      "sort",
-      "names",
-      "by",
-      "nosort",
-      "get",
-      "*",
-    ]],
+    "a long string by a pattern": [
+      ["rpush", "names", "sparse"],
+      ["sort", "names", "by", "nosort", "get", "*"],
+    ],
     "Lua's heap": [["eval", "redis.call('incr', 'n') local s = 'x' while true do s = s .. s end", "0"]],
     "a script's result": [["eval", "local t = {} t[1] = t t[2] = t return t", "0"]],
   };

@@ -31,12 +31,11 @@ Deno.test("tracking: a connection hears only of the keys of its present user", a
     while (heard === undefined) await server.ask("MSET bob:1 1 ann:1 1");
     return heard;
   };
-  const [, id] = await tracking.send([["HELLO", "3"], ["CLIENT", "ID"], [
-    "CLIENT",
-    "TRACKING",
-    "ON",
-    "BCAST",
-  ]]);
+  const [, id] = await tracking.send([
+    ["HELLO", "3"],
+    ["CLIENT", "ID"],
+    ["CLIENT", "TRACKING", "ON", "BCAST"],
+  ]);
   assertMatch(
     await server.ask("AUTH ann pw", `CLIENT TRACKING ON REDIRECT ${id!.text}`),
     /^\+OK -ERR .* does not exist/,

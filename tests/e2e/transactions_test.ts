@@ -233,8 +233,8 @@ networkTest("transfers keep the sum, and no client starves", import.meta.url, as
 
   await everybodyProceeds();
   for (let round = 0; round < ROUNDS; round++) {
-    const passed = await phase("a node is killed", ({ process }) =>
-      process.kill(), (node) => cluster.restart(node)) &&
+    const passed =
+      await phase("a node is killed", ({ process }) => process.kill(), (node) => cluster.restart(node)) &&
       await phase(
         "a node is paused",
         ({ process }) => process.signal("SIGSTOP"),

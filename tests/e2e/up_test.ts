@@ -273,8 +273,9 @@ Deno.test("kv up runs the commands on its input, prints only their results, and 
   await Deno.writeTextFile(`${directory.path}/script`, stdin);
   const via = ["sh", "-c", 'exec "$@" <"$0"', `${directory.path}/script`];
   const { code, out, err } = await runKv([...args, "--timeout-ms", "60000"], { via });
-  assertEquals([code, out.replace(/version \d+/, "version N")], [
-    1,
-    "created\n1\nnot written: the value has version N\n",
-  ], err);
+  assertEquals(
+    [code, out.replace(/version \d+/, "version N")],
+    [1, "created\n1\nnot written: the value has version N\n"],
+    err,
+  );
 });

@@ -224,12 +224,10 @@ export function coordinatorContract(name: string, setUp: SetUp, options = needs(
     await session.create(ring, "0", "persistent");
     await session.set(ring, "1", 0);
     await session.create(lock, "", "ephemeral");
-    await session.transaction([{ kind: "check", path: lock }, {
-      kind: "set",
-      path: ring,
-      data: "2",
-      version: 1,
-    }]);
+    await session.transaction([
+      { kind: "check", path: lock },
+      { kind: "set", path: ring, data: "2", version: 1 },
+    ]);
     assertEquals(await session.get(ring), { data: "2", stat: { version: 2, ephemeralOwner: "0" } });
     await assertFault("bad-version", () =>
       session.transaction([
@@ -240,10 +238,10 @@ export function coordinatorContract(name: string, setUp: SetUp, options = needs(
     await assertFault(
       "no-node",
       () =>
-        session.transaction([{ kind: "set", path: ring, data: "3", version: 2 }, {
-          kind: "check",
-          path: lock,
-        }]),
+        session.transaction([
+          { kind: "set", path: ring, data: "3", version: 2 },
+          { kind: "check", path: lock },
+        ]),
     );
     assertEquals((await session.get(ring))?.data, "2");
     assertEquals(await session.get(`${root}/new`), undefined);

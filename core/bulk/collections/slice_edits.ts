@@ -72,9 +72,12 @@ export class SliceEdits {
       for (const slice of this.#held.splice(0)) yield* this.#document.take(slice);
     } catch (cause) {
       if (!(cause instanceof JsonError)) throw cause;
-      throw new KvError("invalid", `${keyName(key, space)}: its text is not JSON (${cause.message})`, {}, {
-        cause,
-      });
+      throw new KvError(
+        "invalid",
+        `${keyName(key, space)}: its text is not JSON (${cause.message})`,
+        {},
+        { cause },
+      );
     }
   }
 }

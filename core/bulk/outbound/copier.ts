@@ -304,9 +304,12 @@ export class Copier implements Disposable {
 /** Returns the error, or one that names the key if its pages are damaged. */
 function namingDamage({ type, key, space }: SavedRow, cause: unknown): unknown {
   if (!(cause instanceof DamagedCollection)) return cause;
-  return new KvError("refused", `the ${type} ${keyName(key, space)} is damaged: delete or restore it`, {}, {
-    cause,
-  });
+  return new KvError(
+    "refused",
+    `the ${type} ${keyName(key, space)} is damaged: delete or restore it`,
+    {},
+    { cause },
+  );
 }
 
 const membersOf = ({ value }: SavedRow) => decodeHead(value).roots[0].count;

@@ -155,21 +155,24 @@ async function myId(session: ClientSession): Promise<Reply> {
 
 const REPLICAS = { arity: 3, usage: "<node-id>", run: replicasOfNode };
 
-const ANSWERED = withSubcommands({ name: "cluster", arity: -2, flags: ["noscript"], group: "cluster" }, {
-  ...HASH_SLOT_SUBCOMMANDS,
-  "count-failure-reports": { arity: 3, usage: "<node-id>", run: failureReports },
-  info: { arity: 2, run: info },
-  keyslot: { arity: 3, usage: "<key>", run: (_, args) => hashSlotOf(args[2]!) },
-  // kv has no cluster bus.
-  links: { arity: 2, run: () => [] },
-  myid: { arity: 2, run: myId },
-  myshardid: { arity: 2, run: shardIdOf },
-  nodes: { arity: 2, run: nodes },
-  replicas: REPLICAS,
-  shards: { arity: 2, run: shards },
-  slaves: REPLICAS,
-  slots: { arity: 2, run: slots },
-});
+const ANSWERED = withSubcommands(
+  { name: "cluster", arity: -2, flags: ["noscript"], group: "cluster" },
+  {
+    ...HASH_SLOT_SUBCOMMANDS,
+    "count-failure-reports": { arity: 3, usage: "<node-id>", run: failureReports },
+    info: { arity: 2, run: info },
+    keyslot: { arity: 3, usage: "<key>", run: (_, args) => hashSlotOf(args[2]!) },
+    // kv has no cluster bus.
+    links: { arity: 2, run: () => [] },
+    myid: { arity: 2, run: myId },
+    myshardid: { arity: 2, run: shardIdOf },
+    nodes: { arity: 2, run: nodes },
+    replicas: REPLICAS,
+    shards: { arity: 2, run: shards },
+    slaves: REPLICAS,
+    slots: { arity: 2, run: slots },
+  },
+);
 
 function isAnswered(args: Args): boolean {
   return ANSWERED.subcommands!.has(args[1]!.toLowerCase());

@@ -104,11 +104,14 @@ async function collectCursors(session: ClientSession, args: Args): Promise<Reply
 }
 
 export const SEARCH_COMMANDS: readonly SessionCommand[] = [
-  withSubcommands({ name: "ft.cursor", arity: -2, flags: ["readonly", "noscript"], group: "search" }, {
-    read: { arity: -4, usage: "<index> <cursor> [COUNT <count>]", run: readCursor },
-    del: { arity: 4, usage: "<index> <cursor>", run: deleteCursor },
-    gc: { arity: -3, usage: "<index> [<cursor>]", run: collectCursors },
-  }),
+  withSubcommands(
+    { name: "ft.cursor", arity: -2, flags: ["readonly", "noscript"], group: "search" },
+    {
+      read: { arity: -4, usage: "<index> <cursor> [COUNT <count>]", run: readCursor },
+      del: { arity: 4, usage: "<index> <cursor>", run: deleteCursor },
+      gc: { arity: -3, usage: "<index> [<cursor>]", run: collectCursors },
+    },
+  ),
   { ...QUERY_SPECS.search, run: (session, args) => query(session, args, "search") },
   { ...QUERY_SPECS.aggregate, run: (session, args) => query(session, args, "aggregate") },
   { ...QUERY_SPECS.tagvals, run: (session, args) => query(session, args, "tagvals") },

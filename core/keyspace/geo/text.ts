@@ -5,10 +5,12 @@ import { CommandError, type Reply } from "../protocol/reply.ts";
 import { LATITUDE_MAX, LONGITUDE_MAX, type Point } from "./grid.ts";
 
 /** The length of each unit in meters. */
-export const METERS: ReadonlyMap<string, number> = new Map([["m", 1], ["km", 1000], ["ft", 0.3048], [
-  "mi",
-  1609.34,
-]]);
+export const METERS: ReadonlyMap<string, number> = new Map([
+  ["m", 1],
+  ["km", 1000],
+  ["ft", 0.3048],
+  ["mi", 1609.34],
+]);
 
 /** Parses a unit such as `km`, and returns its length in meters. */
 export function parseUnit(text: string): number {

@@ -188,8 +188,10 @@ function tonumber(lua: Lua, original: () => number): number {
     if (value !== undefined && value <= UINT64_MAX) value = value * BigInt(base) + BigInt(digit);
   }
   if (value === undefined) lua.pushNil();
-  else {lua.pushNumber(
+  else {
+    lua.pushNumber(
       Number(value > UINT64_MAX ? UINT64_MAX : BigInt.asUintN(64, sign === "-" ? -value : value)),
-    );}
+    );
+  }
   return 1;
 }

@@ -147,10 +147,12 @@ export class SendBuffer {
     if (last !== undefined && last.message.part.length === 0 && last.bytes < MESSAGE_BYTES) {
       last.message.events.push(event);
       last.bytes += bytes;
-    } else {this.#messages.push({
+    } else {
+      this.#messages.push({
         message: { nodeId: "", events: [event], part: NO_PART, isLastPart: false },
         bytes,
-      });}
+      });
+    }
   }
 
   #addInParts(pieces: readonly Uint8Array[]): void {

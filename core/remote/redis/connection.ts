@@ -61,11 +61,15 @@ export class RedisConnection implements Disposable {
 
   private constructor(private readonly endpoint: Endpoint, { host, port }: HostPort, timeoutMs: number) {
     this.address = addressOf({ host, port });
-    this.#socket = openSocket({ host, port, tls: endpoint.tls }, {
-      connected: () => this.#connected.resolve(),
-      data: (chunk) => this.#receive(chunk),
-      closed: (error) => this.#fail(error === undefined ? "it has closed the connection" : messageOf(error)),
-    });
+    this.#socket = openSocket(
+      { host, port, tls: endpoint.tls },
+      {
+        connected: () => this.#connected.resolve(),
+        data: (chunk) => this.#receive(chunk),
+        closed: (error) =>
+          this.#fail(error === undefined ? "it has closed the connection" : messageOf(error)),
+      },
+    );
     this.limitSilence(timeoutMs);
   }
 

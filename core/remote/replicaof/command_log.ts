@@ -114,9 +114,12 @@ export class CommandLog {
 
   faultAt({ offset }: Place, cause: Error): KvError {
     const problem = cause.message.replace(/^ERR |; nothing was done$/g, "");
-    return new KvError("invalid", `${this.name} cannot be applied at offset ${offset}: ${problem}`, {}, {
-      cause,
-    });
+    return new KvError(
+      "invalid",
+      `${this.name} cannot be applied at offset ${offset}: ${problem}`,
+      {},
+      { cause },
+    );
   }
 
   /**

@@ -139,10 +139,7 @@ export class DirectRows extends UnitRows {
     const { caller, spend } = this.reader;
     if (parts.config.msn !== SINGLE_SLOT || !parts.owner.idle) giveUp();
     const isLive = (row: RowInfo) => this.#isLive(parts.owner.slot, row);
-    return new RunDatabases(parts, grantor, { caller, spend, isLive }, {
-      overlay: NO_WRITES,
-      pendingLsn: 0,
-    });
+    return new RunDatabases(parts, grantor, { caller, spend, isLive }, { overlay: NO_WRITES, pendingLsn: 0 });
   }
 
   /** Whether the row has certainly not expired. A hash also does with its last field, which the index does not show. */

@@ -95,10 +95,13 @@ export class FinishedRun {
     const { rows, messages: sent } = this.run;
     const { engine, owner: { slot } } = this.parts;
     const messages: (Message | KeyEvent)[] = [];
-    sent.send({
-      notify: (kind, event, db, key) => void messages.push({ kind, event, db, key }),
-      publish: (channel, payload, isSharded = false) => void messages.push({ channel, payload, isSharded }),
-    }, { slot, epoch: 0, lsn: 0 });
+    sent.send(
+      {
+        notify: (kind, event, db, key) => void messages.push({ kind, event, db, key }),
+        publish: (channel, payload, isSharded = false) => void messages.push({ channel, payload, isSharded }),
+      },
+      { slot, epoch: 0, lsn: 0 },
+    );
     engine.victims.tick();
     rows.touch();
     const { added, removed } = rows.overlay.change;

@@ -113,10 +113,13 @@ export class PieceRunner {
     this.#last = run;
     this.results.push(result);
     this.#resultBytes += result.length;
-    run.messages.send({
-      notify: (kind, event, db, key) => void this.events.push({ kind, event, db, key }),
-      publish: () => assert(false, "a piece publishes nothing"),
-    }, { slot, epoch: 0, lsn: 0 });
+    run.messages.send(
+      {
+        notify: (kind, event, db, key) => void this.events.push({ kind, event, db, key }),
+        publish: () => assert(false, "a piece publishes nothing"),
+      },
+      { slot, epoch: 0, lsn: 0 },
+    );
     const { added, removed } = run.rows.overlay.change;
     const { own } = run.rows.overlay.split(slot);
     if (!this.areDisjoint) {

@@ -85,12 +85,10 @@ function* data(random: SeededRandom): Generator<Call> {
 function visit(random: SeededRandom, user: number): Operation {
   return [
     [["GET", `session:${user}`], ["HGETALL", `user:${user}`]],
-    [["SET", `session:${user}`, textOf(random, 200), "EX", 86_400], [
-      "ZADD",
-      "users:online",
-      random.below(1e9),
-      user,
-    ]],
+    [
+      ["SET", `session:${user}`, textOf(random, 200), "EX", 86_400],
+      ["ZADD", "users:online", random.below(1e9), user],
+    ],
     times(4 * BOARDS, (n) => ["SISMEMBER", `board:${n % BOARDS}:readers`, `group${(user + n) % 16}`]),
   ];
 }

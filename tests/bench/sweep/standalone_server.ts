@@ -30,11 +30,10 @@ const REDIS_FLAGS = [
 export function pairOf(against: string | undefined): readonly [Store, Store] {
   if (against === undefined && !isAvailable("redis-8")) throw new Error(lackOf("redis-8"));
   const isKv = against !== undefined;
-  return [{ title: "kv", isKv: true }, {
-    title: isKv ? "other kv" : "Redis",
-    program: against ?? REFERENCE_REDIS,
-    isKv,
-  }];
+  return [
+    { title: "kv", isKv: true },
+    { title: isKv ? "other kv" : "Redis", program: against ?? REFERENCE_REDIS, isKv },
+  ];
 }
 
 export class StandaloneServer implements AsyncDisposable {

@@ -41,8 +41,9 @@ const OPTIONS = [
 async function consumerTimes(ask: Ask): Promise<void> {
   await say(ask, "xgroup createconsumer k g idle");
   await ask(["restore", "to", 0, (await ask(sameShape(["dump", "k"]))).reply.text!, "replace"]);
-  const times = (index: number) =>
-    `local all = redis.call('xinfo', 'stream', 'to', 'full') local group = all[#all][1]
+  const times = (
+    index: number,
+  ) => `local all = redis.call('xinfo', 'stream', 'to', 'full') local group = all[#all][1]
     return {group[#group][1][${index}], group[#group][2][${index}]}`;
   const seen = times(4);
   const active = times(6);

@@ -4,10 +4,12 @@ import type { Dice, Words } from "../dice.ts";
 import { type Family, within } from "../family.ts";
 import { expiryTime, SKEW_SECONDS, timeOptions } from "../times.ts";
 
-const EXPIRES = [["hexpire", "ex"], ["hpexpire", "px"], ["hexpireat", "exat"], [
-  "hpexpireat",
-  "pxat",
-]] as const;
+const EXPIRES = [
+  ["hexpire", "ex"],
+  ["hpexpire", "px"],
+  ["hexpireat", "exat"],
+  ["hpexpireat", "pxat"],
+] as const;
 const FIELDS = ["m0", "m1", "m2", "n0"];
 
 const key = (d: Dice) => d.key("hash");

@@ -22,15 +22,17 @@ export async function effectsAfterSnapshots({ before = [], commands, after = [] 
   const { lane } = connect();
   const send = (calls: Commands) =>
     run(
-      Promise.all(calls.map((call) =>
-        new Promise<Resp>((resolve, reject) =>
-          lane.run(newUnit([call]), (result) => {
-            if (result instanceof CommandError) {
-              reject(result);
-            } else resolve(parseResp(readBinary(result.replies[0]!))![0]);
-          })
-        )
-      )),
+      Promise.all(
+        calls.map((call) =>
+          new Promise<Resp>((resolve, reject) =>
+            lane.run(newUnit([call]), (result) => {
+              if (result instanceof CommandError) {
+                reject(result);
+              } else resolve(parseResp(readBinary(result.replies[0]!))![0]);
+            })
+          )
+        ),
+      ),
     );
   await send([...before, ...commands.filter(([name]) => name !== "multi" && name !== "exec")]);
   let snapshots = 0;

@@ -49,11 +49,11 @@ export function settledOwner(hosts: readonly string[], flags: readonly string[] 
       /^\w+ (\S+):\d+ label.* 1 of 1 slots served.* 3 replicas in sync/m,
       /^master (\S+):\d+ active/m,
     ].map((line) => line.exec(out)?.[1]);
-    assertEquals([out.startsWith("verdict: healthy"), owner !== undefined, owner !== master], [
-      true,
-      true,
-      true,
-    ], out);
+    assertEquals(
+      [out.startsWith("verdict: healthy"), owner !== undefined, owner !== master],
+      [true, true, true],
+      out,
+    );
     return owner;
   }, 500);
 }

@@ -49,11 +49,10 @@ for (const layout of LAYOUTS) {
         assert(out === value, err);
         const [page] = await up.errorLine(/http:\S+/);
         const { found, content } = await (await fetch(`${page}console/key.json?key=string`)).json();
-        assertEquals([found.type, content.value.bytes, atob(content.value.data)], [
-          "string",
-          bytes,
-          textOf(64 << 10),
-        ]);
+        assertEquals(
+          [found.type, content.value.bytes, atob(content.value.data)],
+          ["string", bytes, textOf(64 << 10)],
+        );
         for (const [, read] of Object.values(USES)) {
           const reply = await call(up, read);
           assert(reply.split("\n").at(-1) === value, `${read}: ${reply.slice(0, 200)}`);

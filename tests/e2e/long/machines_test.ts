@@ -85,10 +85,10 @@ networkTest("machines: protected mode", import.meta.url, async (network) => {
   await using directory = await TempDirectory.make();
   const { address, enter } = network.addHost("lone");
   for (
-    const [flags, wanted] of [[[], /^-DENIED/], [
-      ["--requirepass", PASSWORD],
-      /^-NOAUTH.* \+OK \+PONG$/,
-    ]] as const
+    const [flags, wanted] of [
+      [[], /^-DENIED/],
+      [["--requirepass", PASSWORD], /^-NOAUTH.* \+OK \+PONG$/],
+    ] as const
   ) {
     await using server = new ServerMachine(flags, { cwd: directory.path, via: enter });
     await server.process.ready("redis");

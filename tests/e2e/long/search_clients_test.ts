@@ -44,11 +44,11 @@ Deno.test("search: clients at any machine", needs("zookeeper", "node"), async (t
 
   await t.step("each page of a cursor comes through another port, and only to its user", async () => {
     for (
-      const [user, other, step] of [["default", "root", 1], ["root", "default", 1], [
-        "ann",
-        "root",
-        2,
-      ]] as const
+      const [user, other, step] of [
+        ["default", "root", 1],
+        ["root", "default", 1],
+        ["ann", "root", 2],
+      ] as const
     ) {
       const read = `FT.CURSOR READ idx ${await open(user, ports[2]!)}`;
       for (const [i, port] of ports.entries()) {

@@ -36,9 +36,10 @@ for (let i = 0; i < COUNTERS; i++) {
   repeat(200, async () => `counted counter${i} ${await connection.incr(`counter${i}`)}`);
 }
 repeat(50, async () => {
-  const { id } = await queue.add("job", {}, {
-    jobId: crypto.randomUUID(),
-    delay: Math.random() < 0.2 ? 300 : 0,
-  });
+  const { id } = await queue.add(
+    "job",
+    {},
+    { jobId: crypto.randomUUID(), delay: Math.random() < 0.2 ? 300 : 0 },
+  );
   return `added ${id}`;
 });

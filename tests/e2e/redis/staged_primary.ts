@@ -28,9 +28,11 @@ export function stagedPrimary(
           socket.write(`+FULLRESYNC ${"a".repeat(40)} 0\r\n$${snapshot.length}\r\n`);
           socket.write(snapshot);
           socket.write([["SELECT", "0"], ...commands].map(encode).join(""), "latin1");
-        } else {socket.write(
+        } else {
+          socket.write(
             name === "PING" ? "+PONG\r\n" : name === "REPLCONF" ? "+OK\r\n" : "-NOPERM no\r\n",
-          );}
+          );
+        }
       }
     });
   });

@@ -102,12 +102,11 @@ function stream(keys: Queue["keys"]): Queue {
       return { keys: [key], command, element: (reply) => entries(reply)[0] };
     },
     async read(redis, key) {
-      const [, pending, all] = await multi(redis, [create(key), [...READ, "STREAMS", key, "0"], [
-        "XRANGE",
-        key,
-        "-",
-        "+",
-      ]]);
+      const [, pending, all] = await multi(redis, [
+        create(key),
+        [...READ, "STREAMS", key, "0"],
+        ["XRANGE", key, "-", "+"],
+      ]);
       const taken = entries(pending);
       return { taken, waiting: entryValues(all).slice(taken.length) };
     },

@@ -115,11 +115,10 @@ const CHAIN = [
     "the chain has objects of two writers",
   ]]).map((mutant) => ({
     ...mutant,
-    also: [{ file: mutant.file, find: "throw new SwappedStore();", replace: "" }, {
-      file: mutant.file,
-      find: "await this.#withdraw(stored);",
-      replace: "",
-    }],
+    also: [
+      { file: mutant.file, find: "throw new SwappedStore();", replace: "" },
+      { file: mutant.file, find: "await this.#withdraw(stored);", replace: "" },
+    ],
   })),
   ...foundBy("writers", "a predecessor's late object", [
     [

@@ -68,9 +68,9 @@ export class SimRedisPort implements ClientPort<World> {
     const { world, logins, password, address } = this;
     const { clock, random, log } = world;
     const sockets = new SimSockets(world);
-    return this.#loading ??= startLoading({ clock, random, log, sockets, address, placement: "node" }, {
-      logins: { ...logins, isNeeded: logins.isNeeded || password !== undefined },
-      isAlone: false,
-    });
+    return this.#loading ??= startLoading(
+      { clock, random, log, sockets, address, placement: "node" },
+      { logins: { ...logins, isNeeded: logins.isNeeded || password !== undefined }, isAlone: false },
+    );
   }
 }

@@ -32,13 +32,17 @@ export class AbandoningLoad {
     const { network } = world.transport as SimTransport;
     // Only such runs have pauses that no clock shows.
     const mayHidePauses = plan.config.reads === "confirmed";
-    const writer = new ImpatientWriter(this.#ledger, { ...world, sockets: new SimSockets(world) }, {
-      addresses: random.sample(frontEnds.length, frontEnds.length).map((i) => frontEnds[i]!),
-      timeoutMs: random.pick(TIMEOUTS_MS),
-      thinkMs: THINK_MS,
-      // No server can tell how long the client's own network has held a command.
-      isBounded: () => !mayHidePauses && !network.isHindered(name),
-    });
+    const writer = new ImpatientWriter(
+      this.#ledger,
+      { ...world, sockets: new SimSockets(world) },
+      {
+        addresses: random.sample(frontEnds.length, frontEnds.length).map((i) => frontEnds[i]!),
+        timeoutMs: random.pick(TIMEOUTS_MS),
+        thinkMs: THINK_MS,
+        // No server can tell how long the client's own network has held a command.
+        isBounded: () => !mayHidePauses && !network.isHindered(name),
+      },
+    );
     await this.calls.track(by, writer.run(() => workload.left > 0));
   }
 

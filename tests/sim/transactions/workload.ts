@@ -214,8 +214,10 @@ export class TransactionLoad {
           ? NATIVE_WAYS[way]({ client, timeoutMs }, attempt, random)
           : pipelined !== undefined
           ? REDIS_WAYS[way](pipelined.redis, attempt, random)
-          : this.calls.withRedis(by, (redis) =>
-            (scans ? scanningScript : REDIS_WAYS[way])(redis, attempt, random)),
+          : this.calls.withRedis(
+            by,
+            (redis) => (scans ? scanningScript : REDIS_WAYS[way])(redis, attempt, random),
+          ),
       );
     }, pipelined?.place);
     trace?.(`${text} -> ${outcome}${error === undefined ? "" : `: ${messageOf(error)}`}`);

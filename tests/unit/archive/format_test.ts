@@ -144,11 +144,11 @@ Deno.test("archive: an object of another cluster, chain or place is refused", as
   const copy = new Written();
   await copy.round({ other: "1" });
   await copy.round();
-  const cases = [[foreign, 2, "is of the cluster cluster-b"], [copy, 2, "does not follow"], [
-    written,
-    1,
-    "checksum",
-  ]] as const;
+  const cases = [
+    [foreign, 2, "is of the cluster cluster-b"],
+    [copy, 2, "does not follow"],
+    [written, 1, "checksum"],
+  ] as const;
   for (const [source, number, message] of cases) {
     await replace(written, logName(2), (await source.store.get(logName(number)))!);
     await assertRejects(() => stringsAt(written.archive, 3), ObjectError, message);

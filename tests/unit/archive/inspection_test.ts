@@ -53,13 +53,10 @@ Deno.test("timeline: a burst of deletes stands out with the cut before it, after
     { pointsMax: 20, checkedObjectsMax: 2000 },
   );
   const cuts = points.map(({ cut }) => cut);
-  assertEquals([cuts.length, cuts[0], cuts.at(-1), cuts[cuts.indexOf(1077) - 1], problems], [
-    20,
-    1,
-    1500,
-    1076,
-    [],
-  ]);
+  assertEquals(
+    [cuts.length, cuts[0], cuts.at(-1), cuts[cuts.indexOf(1077) - 1], problems],
+    [20, 1, 1500, 1076, []],
+  );
   assert(gets < 80, `${gets} requests`);
 });
 
@@ -72,17 +69,20 @@ Deno.test("kv archive list: shows writes, deletes, marks, gaps and holes", async
   written.atMs += 300_000;
   await written.round({ a: "4" });
   const { out, err } = await archive.kv("archive", "list", "URL");
-  assertEquals([err, ...out.split("\n").slice(4)], [
-    "",
-    "CUT  TIME                  WRITES  DELETES  KEYS",
-    "1    2026-03-01T14:00:01Z                   1",
-    "2    2026-03-01T14:00:02Z  2       0        3     mark before-flush",
-    "3    2026-03-01T14:00:03Z  0       3        0",
-    "4    2026-03-01T14:05:04Z  1       0        1     after a gap of 5 min",
-    "",
-    "To go back to a cut: kv restore URL --at CUT --replace",
-    "",
-  ]);
+  assertEquals(
+    [err, ...out.split("\n").slice(4)],
+    [
+      "",
+      "CUT  TIME                  WRITES  DELETES  KEYS",
+      "1    2026-03-01T14:00:01Z                   1",
+      "2    2026-03-01T14:00:02Z  2       0        3     mark before-flush",
+      "3    2026-03-01T14:00:03Z  0       3        0",
+      "4    2026-03-01T14:05:04Z  1       0        1     after a gap of 5 min",
+      "",
+      "To go back to a cut: kv restore URL --at CUT --replace",
+      "",
+    ],
+  );
   const zoomed = await archive.kv(
     "archive",
     "list",
@@ -144,9 +144,14 @@ Deno.test("kv archive verify: names each object that is missing or damaged", asy
 
 Deno.test("kv archive verify: leaves a note for the archiver if the last moment is lost, and only then", async () => {
   for (
-    const [name, notes] of [[logName(3), []], [logName(7), [9]], [partName("b", 0), [9]], [manifestName(5), [
-      9,
-    ]]] as const
+    const [name, notes] of [
+      [logName(3), []],
+      [logName(7), [9]],
+      [partName("b", 0), [9]],
+      [manifestName(5), [
+        9,
+      ]],
+    ] as const
   ) {
     using archive = new Inspected();
     const { store } = archive.written;

@@ -96,10 +96,10 @@ Deno.test("loading: a cluster archives nothing until the load has ended", async 
   const scene = await loadingScene();
   const { production, production: { client }, bucket } = scene;
   await scene.pass(15_000);
-  assertEquals([bucket.headers.size, production.status?.trouble], [
-    0,
-    "it waits until the cluster has loaded its data",
-  ]);
+  assertEquals(
+    [bucket.headers.size, production.status?.trouble],
+    [0, "it waits until the cluster has loaded its data"],
+  );
   await scene.finish(client.admin.setLoader({ replaces: "" }));
   await scene.finish(client.put("a", "1"));
   assertEquals((await scene.mark()).moment!.keys, 1);

@@ -194,9 +194,11 @@ Deno.test("s3: the address comes from the variables or the profile, and has no d
   assertEquals(await urlWith({ AWS_PROFILE: "b" }, config), "https://bucket.b.invalid");
   assertThrows(() => new Scripted(KEYS), KvError, "set AWS_REGION for AWS, or AWS_ENDPOINT_URL");
   for (
-    const wrong of [{ AWS_REGION: "a.invalid/" }, { AWS_ENDPOINT_URL: "minio:9000" }, {
-      AWS_ENDPOINT_URL: "https://me:hunter2@a.invalid",
-    }]
+    const wrong of [
+      { AWS_REGION: "a.invalid/" },
+      { AWS_ENDPOINT_URL: "minio:9000" },
+      { AWS_ENDPOINT_URL: "https://me:hunter2@a.invalid" },
+    ]
   ) {
     assert(!assertThrows(() => new Scripted(wrong), KvError).message.includes("hunter2"));
   }
@@ -291,11 +293,11 @@ Deno.test("s3: a profile's services section gives the endpoint, or the profile i
 Deno.test("s3: tells a full store, an unfit one, cold objects and hidden deletes", async () => {
   const scripted = new Scripted();
   const { store } = scripted;
-  const codes = [[507, "XMinioStorageFull", "disk-full"], [403, "QuotaExceeded", "disk-full"], [
-    501,
-    "NotImplemented",
-    "forbidden",
-  ]] as const;
+  const codes = [
+    [507, "XMinioStorageFull", "disk-full"],
+    [403, "QuotaExceeded", "disk-full"],
+    [501, "NotImplemented", "forbidden"],
+  ] as const;
   for (const [status, code, expected] of codes) {
     assertEquals((await assertRejects(() => scripted.create(failure(status, code)), KvError)).code, expected);
   }

@@ -91,11 +91,10 @@ Deno.test("export: the lines of each type, and --db", async () => {
   assertEquals((await cluster.kv(["export", "--db", "65536"])).code, 2);
   const target = new MemoryCluster();
   await target.kv(["import", "--db", "7", "--prefix", "p:"], lines.join(""));
-  assertEquals([target.redis(7, "GET", "p:a"), target.redis(7, "SCARD", "p:s"), target.stored.size], [
-    "1",
-    1,
-    0,
-  ]);
+  assertEquals(
+    [target.redis(7, "GET", "p:a"), target.redis(7, "SCARD", "p:s"), target.stored.size],
+    ["1", 1, 0],
+  );
 });
 
 Deno.test("export: a long list that shifts between two pages is an error, not a wrong list", async () => {
@@ -330,11 +329,10 @@ Deno.test("bring-back: collections come back whole or are named as damaged, and 
       "13 keys brought back",
       "",
     ]);
-    assertEquals([code, target.redis(2, "LPOP", "older"), target.redis(2, "SCARD", "newer")], [
-      0,
-      "aside",
-      1,
-    ]);
+    assertEquals(
+      [code, target.redis(2, "LPOP", "older"), target.redis(2, "SCARD", "newer")],
+      [0, "aside", 1],
+    );
     assertEquals(target.redis(2, "DEL", "newer", "raced", "torn"), 2);
     assertSame(target, source, keys);
   }));

@@ -61,11 +61,14 @@ Deno.test(
     const { code, out, err } = await cluster.kv(["compare", url]);
     assertMatch(err, /^warning: m .* another entries-read/);
     const lines = PLANTED.map(([, planted, how]) => `${planted.split(" ")[1]} (database 2): ${how}`);
-    assertEquals([code, out.replaceAll(/\d+ s\b/g, "N s").split("\n")], [1, [
-      ...lines,
-      "12 of 43 keys differ",
-      "",
-    ]]);
+    assertEquals(
+      [code, out.replaceAll(/\d+ s\b/g, "N s").split("\n")],
+      [1, [
+        ...lines,
+        "12 of 43 keys differ",
+        "",
+      ]],
+    );
     assertEquals((await cluster.kv(["compare", `${url}/1`, "--db", "1"])).code, 0);
     assertEquals((await cluster.kv(["compare", `${url}/1`])).code, 1);
     await redis.send([["FUNCTION", "LOAD", "#!lua name=shop\nredis.register_function('f', function() end)"]]);

@@ -171,12 +171,12 @@ Deno.test("import: a TTL grows neither behind a slow collection, nor by a slow w
     const list = { db: 1, key: "list", type: "list", members: ["m"] };
     await cluster.kv(
       ["import"],
-      lines({ ...list, more: true }, { ...list, ttlMs }, { key: "behind", value: "", ttlMs }, {
-        db: 1,
-        key: "slow",
-        value: "",
-        ttlMs,
-      }),
+      lines(
+        { ...list, more: true },
+        { ...list, ttlMs },
+        { key: "behind", value: "", ttlMs },
+        { db: 1, key: "slow", value: "", ttlMs },
+      ),
     );
     assertEquals(cluster.stored.get("behind")!.ttlMs, ttlMs - 20_000);
     for (const key of ["list", "slow"]) {

@@ -71,11 +71,10 @@ function drawChange(random: SeededRandom, hasFieldTtls: boolean): string {
 }
 
 for (
-  const [tools, program, name] of [[needs("redis-7.0"), "redis-server", "7.0"], [
-    needs("redis-8"),
-    REFERENCE_REDIS,
-    "8",
-  ]] as const
+  const [tools, program, name] of [
+    [needs("redis-7.0"), "redis-server", "7.0"],
+    [needs("redis-8"), REFERENCE_REDIS, "8"],
+  ] as const
 ) {
   Deno.test(
     `export to Redis ${name}: any keys are equal after each round of random changes`,

@@ -59,11 +59,10 @@ Deno.test("an RDB file keeps the times; fields that have expired are left out; c
   await Deno.writeFile(path, bytesFromBinary(await exported()));
   target.redis(2, "SET gone old");
   assertEquals((await target.kv(["import", path])).code, 0);
-  assertEquals([timesIn(target), target.redis(2, "DBSIZE"), (await target.kv(["compare", path])).code], [
-    TIMES,
-    1,
-    0,
-  ]);
+  assertEquals(
+    [timesIn(target), target.redis(2, "DBSIZE"), (await target.kv(["compare", path])).code],
+    [TIMES, 1, 0],
+  );
   for (
     const [change, how] of [
       ["HPERSIST h FIELDS 1 f1", /^h .*: a field with a TTL there has none or is missing here/],

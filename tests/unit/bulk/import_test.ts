@@ -206,11 +206,12 @@ Deno.test("import and restore: a file of Redis is named as one, with a way out",
 
 Deno.test("import: an RDB file that is empty, compressed or without its header is named as that", async () => {
   await using directory = await tempDirectory();
-  const cases = [["a.rdb", "", /is empty/], ["a.rdb.gz", "\x1f\x8b\x08\0", /gunzip/], [
-    "b.rdb",
-    "\0".repeat(20),
-    /no header/,
-  ], ["c.rdb", '{"key":"a","value":"b"}', /1 keys were put/]] as const;
+  const cases = [
+    ["a.rdb", "", /is empty/],
+    ["a.rdb.gz", "\x1f\x8b\x08\0", /gunzip/],
+    ["b.rdb", "\0".repeat(20), /no header/],
+    ["c.rdb", '{"key":"a","value":"b"}', /1 keys were put/],
+  ] as const;
   for (const [name, content, message] of cases) {
     Deno.writeFileSync(`${directory.path}/${name}`, Buffer.from(content, "latin1"));
     assertMatch((await new MemoryCluster().kv(["import", `${directory.path}/${name}`])).err, message);

@@ -103,10 +103,12 @@ Deno.test("import: fields keep their TTLs, and one that has just expired is drop
 
   source.replies["HPEXPIRETIME"] = refused;
   for (
-    const [counts, code] of [["subexpiry=0", 0], ["subexpiry=1", 2], ["expires=0", 2], [
-      "keys_with_volatile_items=1",
-      2,
-    ]]
+    const [counts, code] of [
+      ["subexpiry=0", 0],
+      ["subexpiry=1", 2],
+      ["expires=0", 2],
+      ["keys_with_volatile_items=1", 2],
+    ]
   ) {
     source.replies["INFO"] = () => `redis_version:8.8.0\r\ndb0:keys=2,${counts}`;
     assertEquals((await source.importInto(target)).code, code, `${counts}`);

@@ -11,14 +11,10 @@ import { JSON_TYPE } from "../../../core/keyspace/modules/json.ts";
 import { keyOfName, RowType, Space } from "../../../core/keyspace/rows.ts";
 
 const ITEMS = Array.from({ length: 900 }, (_, i) => `item number ${i}`);
-const FILLS = [["JSON.SET", "document", "$", JSON.stringify(ITEMS)], [
-  "BF.INSERT",
-  "filter",
-  "CAPACITY",
-  "50000",
-  "ITEMS",
-  ...ITEMS,
-]];
+const FILLS = [
+  ["JSON.SET", "document", "$", JSON.stringify(ITEMS)],
+  ["BF.INSERT", "filter", "CAPACITY", "50000", "ITEMS", ...ITEMS],
+];
 
 Deno.test("module types: salvage finds them whole, and they come back from quarantine", async () => {
   await using directory = await tempDirectory();

@@ -136,9 +136,8 @@ Deno.test("the deduplication window of streams is that of the source's parameter
     seconds: 7,
     count: 1000,
   });
-  assertEquals([await ask([]), await ask(), await ask(["stream-idmp-maxsize", "0"])], [
-    undefined,
-    undefined,
-    undefined,
-  ]);
+  assertEquals(
+    [await ask([]), await ask(), await ask(["stream-idmp-maxsize", "0"])],
+    [undefined, undefined, undefined],
+  );
 });

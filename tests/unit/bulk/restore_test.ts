@@ -75,14 +75,17 @@ Deno.test("restore: a dry run names what would change, and changes nothing", asy
   const target = spoiledShop();
   const before = target.texts();
   const { code, out, err } = await backup.restore(target, "--dry-run", "--only", "user:");
-  assertEquals([code, out.trimEnd().split("\n")], [0, [
-    "create user:3: a hash",
-    "change user:2: the content of the string differs",
-    "change user:1 (database 2): the content of the string differs",
-    "delete user:9: a string that only the cluster has",
-    "delete user:8 (database 2): a string that only the cluster has",
-    "1 keys would be created, 2 changed and 2 deleted; 1 are equal",
-  ]]);
+  assertEquals(
+    [code, out.trimEnd().split("\n")],
+    [0, [
+      "create user:3: a hash",
+      "change user:2: the content of the string differs",
+      "change user:1 (database 2): the content of the string differs",
+      "delete user:9: a string that only the cluster has",
+      "delete user:8 (database 2): a string that only the cluster has",
+      "1 keys would be created, 2 changed and 2 deleted; 1 are equal",
+    ]],
+  );
   assertStringIncludes(err, "this restore needs --replace");
   const keeping = await backup.restore(target, "--dry-run", "--into-existing");
   assertStringIncludes(

@@ -233,10 +233,11 @@ Deno.test("rights: a load needs neither appends for a long document, nor DEL for
   const document = [["JSON.SET", "document", "$", text]];
   const hashes = times(130, (i) => ["HSET", `hash${i}`, `${i}`, "1"]);
   for (
-    const [denied, writes] of [["JSON.ARRAPPEND", document], ["JSON.STRAPPEND", document], [
-      "DEL",
-      hashes,
-    ]] as const
+    const [denied, writes] of [
+      ["JSON.ARRAPPEND", document],
+      ["JSON.STRAPPEND", document],
+      ["DEL", hashes],
+    ] as const
   ) {
     const source = newCluster();
     for (const words of writes) source.redis(1, ...words);
@@ -355,10 +356,10 @@ Deno.test("parts: a stream's pending entries wait on disk while an RDB file is w
   const file = Buffer.concat(chunks);
   assert(scratch.append(NO_VALUE).position > 0.9 * file.length);
   const readAt = (at: number, length: number) => file.subarray(at, at + length);
-  const reader = new RdbReader({ name: "file", size: file.length, readAt }, {
-    warn() {},
-    warnOfMissedKeys() {},
-  });
+  const reader = new RdbReader(
+    { name: "file", size: file.length, readAt },
+    { warn() {}, warnOfMissedKeys() {} },
+  );
   const read = reader.keys().flatMap(({ part }) => part!.items).filter(({ section }) =>
     section === "pending"
   );

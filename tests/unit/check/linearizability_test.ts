@@ -383,10 +383,11 @@ Deno.test("history: an invalid line is refused with its position and the reason"
 });
 
 Deno.test("history: watch events round-trip, and invalid ones are refused", () => {
-  const changes: Told[] = [{ type: "gap" }, { type: "put", version: 3, value: "1" }, {
-    type: "delete",
-    version: 4,
-  }];
+  const changes: Told[] = [
+    { type: "gap" },
+    { type: "put", version: 3, value: "1" },
+    { type: "delete", version: 4 },
+  ];
   const line = { told: "a", readyUs: 7, changes };
   assertEquals(toldOf(lineOfTold(line), "line 1"), line);
   assertEquals(toldOf(lineOf(HISTORY[0]!), "line 1"), undefined);

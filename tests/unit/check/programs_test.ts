@@ -9,34 +9,39 @@ import { absent, failed, get, op, put, remove, saw, unknown, written } from "./o
 const add: Request = { kind: "add" };
 
 const COUNTERS: readonly [name: string, kinds: string[], history: KeyOperation[]][] = [
-  ["one add after the other", [], [
-    op(1, 2, get, absent),
-    op(3, 4, add, saw("1", 1)),
-    op(5, 6, add, saw("2", 2)),
-    op(7, 8, get, saw("2", 2)),
-  ]],
-  ["adds at the same time are in any order", [], [
-    op(1, 9, add, saw("2", 2)),
-    op(1, 8, add, saw("1", 1)),
-    op(1, 9, get, saw("1", 1)),
-  ]],
-  ["an add of unknown outcome may count or not", [], [
-    op(1, 2, add, unknown),
-    op(1, 2, add, unknown),
-    op(3, 4, add, saw("2", 2)),
-  ]],
+  [
+    "one add after the other",
+    [],
+    [
+      op(1, 2, get, absent),
+      op(3, 4, add, saw("1", 1)),
+      op(5, 6, add, saw("2", 2)),
+      op(7, 8, get, saw("2", 2)),
+    ],
+  ],
+  [
+    "adds at the same time are in any order",
+    [],
+    [op(1, 9, add, saw("2", 2)), op(1, 8, add, saw("1", 1)), op(1, 9, get, saw("1", 1))],
+  ],
+  [
+    "an add of unknown outcome may count or not",
+    [],
+    [op(1, 2, add, unknown), op(1, 2, add, unknown), op(3, 4, add, saw("2", 2))],
+  ],
   ["two adds have the same sum", ["lost"], [op(1, 9, add, saw("1", 1)), op(1, 9, add, saw("1", 1))]],
   ["a sum was made twice", ["lost"], [op(1, 9, add, saw("1", 1)), op(1, 9, get, saw("1", 2))]],
-  ["an answered add is gone for the next one", ["lost"], [
-    op(1, 2, add, saw("1", 1)),
-    op(1, 4, add, saw("2", 2)),
-    op(5, 6, add, saw("2", 2)),
-  ]],
+  [
+    "an answered add is gone for the next one",
+    ["lost"],
+    [op(1, 2, add, saw("1", 1)), op(1, 4, add, saw("2", 2)), op(5, 6, add, saw("2", 2))],
+  ],
   ["a get tells of less than was answered", ["stale"], [op(1, 2, add, saw("1", 1)), op(3, 4, get, absent)]],
-  ["an add of unknown outcome counts twice", ["duplicated"], [
-    op(1, 2, add, unknown),
-    op(3, 4, add, saw("3", 3)),
-  ]],
+  [
+    "an add of unknown outcome counts twice",
+    ["duplicated"],
+    [op(1, 2, add, unknown), op(3, 4, add, saw("3", 3))],
+  ],
   ["an add that failed counts", ["duplicated"], [op(1, 2, add, failed), op(3, 4, get, saw("1", 1))]],
   ["an add counts before it was begun", ["duplicated"], [op(1, 2, get, saw("1", 1)), op(3, 4, add, unknown)]],
 ];

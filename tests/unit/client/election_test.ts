@@ -90,11 +90,10 @@ Deno.test("a failover keeps the leader, its token and the order of the candidate
   }
   world.stage.ownerOf("e").kill("process");
   await world.pass(12_000);
-  assertEquals([first.lost.aborted, (await world.run(kv.leader("e")))?.token, order], [
-    false,
-    first.token,
-    [],
-  ]);
+  assertEquals(
+    [first.lost.aborted, (await world.run(kv.leader("e")))?.token, order],
+    [false, first.token, []],
+  );
   await world.run(Promise.all([first.resign(), ...campaigns]));
   assertEquals(order, [1, 2, 3]);
 });

@@ -86,10 +86,10 @@ Deno.test("lock: lists, counts and watches do not show the queue", async () => {
   assertEquals([await keysLeft(world), await world.run(kv.count(""))], [3, 2]);
   assertEquals((await world.all(kv.list("", { limit: 2 }))).map(({ key }) => key), ["job", "later"]);
   const watch = kv.watch({ prefix: "job" });
-  assertEquals([(await world.run(watch.next())).value?.type, (await world.run(watch.next())).value?.type], [
-    "put",
-    "ready",
-  ]);
+  assertEquals(
+    [(await world.run(watch.next())).value?.type, (await world.run(watch.next())).value?.type],
+    ["put", "ready"],
+  );
 });
 
 Deno.test("lock: it excludes, and is excluded by, a client that knows no queue", async () => {

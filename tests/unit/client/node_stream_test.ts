@@ -21,14 +21,19 @@ async function eventsOf(firstId: string, pingId: string): Promise<string[]> {
     },
   } as unknown as Transport;
   const node = { address: "host:1", ref: { id: "meant" } } as RingNode;
-  const stream = new NodeStream(node, kv.operate, { clock, transport, random: new SeededRandom(1) }, {
-    opened: () => events.push("opened"),
-    failed: ({ message }) => events.push(message),
-    awaitsReply: () => true,
-    received() {},
-    drained() {},
-    mayOpen() {},
-  });
+  const stream = new NodeStream(
+    node,
+    kv.operate,
+    { clock, transport, random: new SeededRandom(1) },
+    {
+      opened: () => events.push("opened"),
+      failed: ({ message }) => events.push(message),
+      awaitsReply: () => true,
+      received() {},
+      drained() {},
+      mayOpen() {},
+    },
+  );
   stream.open();
   replies.message({ nodeId: firstId });
   stream.probe();

@@ -107,10 +107,10 @@ Deno.test("a list or watch that is aborted between two steps lets the client go 
   controller.abort();
   await world.pass(1500);
   assertEquals(streams.size, 0);
-  assertEquals([(await world.failure(list.next())).code, (await world.run(watch.next())).done], [
-    "aborted",
-    true,
-  ]);
+  assertEquals(
+    [(await world.failure(list.next())).code, (await world.run(watch.next())).done],
+    ["aborted", true],
+  );
 });
 
 Deno.test("watch: return ends a pending next", async () => {

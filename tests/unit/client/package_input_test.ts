@@ -325,10 +325,10 @@ Deno.test("binary keys survive a list, its option after, and a watch", async () 
   const [put] = [await next(), await next()];
   await world.run(kv.delete(keys[1]));
   const deleted = await next();
-  assertEquals([put.type === "put" && put.entry.keyBytes, deleted.type === "delete" && deleted.keyBytes], [
-    keys[1],
-    keys[1],
-  ]);
+  assertEquals(
+    [put.type === "put" && put.entry.keyBytes, deleted.type === "delete" && deleted.keyBytes],
+    [keys[1], keys[1]],
+  );
 });
 
 Deno.test("no memory is shared with the caller, in either direction", async () => {

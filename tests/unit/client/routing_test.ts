@@ -220,14 +220,16 @@ Deno.test("a broken stream: its operations are retried, with the same client id 
   );
   assertEquals(text(results[2]?.value), "2");
   const [first, second] = node.batches;
-  assertEquals(first!.operations.map(({ sequence, retry }) => [sequence, retry]), [[1, false], [2, false], [
-    0,
-    false,
-  ]]);
-  assertEquals(second!.operations.map(({ sequence, retry }) => [sequence, retry]), [[1, true], [2, true], [
-    0,
-    false,
-  ]]);
+  assertEquals(first!.operations.map(({ sequence, retry }) => [sequence, retry]), [
+    [1, false],
+    [2, false],
+    [0, false],
+  ]);
+  assertEquals(second!.operations.map(({ sequence, retry }) => [sequence, retry]), [
+    [1, true],
+    [2, true],
+    [0, false],
+  ]);
   assertEquals(second!.clientId, first!.clientId);
   assertEquals(second!.clientId.length, 16);
   assertEquals(second!.lowestUnfinished, 1);
@@ -461,11 +463,14 @@ Deno.test("a new client: where nothing listens a call fails at once, and works w
     const startMs = world.scheduler.nowMs;
     for (const call of [() => client.ring(), () => client.put(KEY_A, "1")]) {
       const error = await assertRejects(() => world.run<unknown>(call()), KvError);
-      assertEquals([error.code, error.message], [
-        "unavailable",
-        "no server answers at 127.0.0.1:9666, 127.0.0.1:9667 (connection refused). " +
-        "Start kv server or kv up, or give another address",
-      ]);
+      assertEquals(
+        [error.code, error.message],
+        [
+          "unavailable",
+          "no server answers at 127.0.0.1:9666, 127.0.0.1:9667 (connection refused). " +
+          "Start kv server or kv up, or give another address",
+        ],
+      );
     }
     assert(world.scheduler.nowMs - startMs < 600, `${world.scheduler.nowMs - startMs} ms`);
   }

@@ -184,10 +184,14 @@ Deno.test("rebalance: says what moves and asks; then it asks the master and wait
 Deno.test("admin: wrong arguments are usage errors", async () => {
   const client = new FakeClient();
   for (
-    const words of [["drian", "a"], ["drain"], ["drain", "a", "b"], ["can-stop", "a", "--no-wait"], [
-      "rebalance",
-      "a",
-    ], ["drain", "a", "--yes"]]
+    const words of [
+      ["drian", "a"],
+      ["drain"],
+      ["drain", "a", "b"],
+      ["can-stop", "a", "--no-wait"],
+      ["rebalance", "a"],
+      ["drain", "a", "--yes"],
+    ]
   ) {
     assertEquals((await kv(client, ["admin", ...words])).code, 2, words.join(" "));
   }
@@ -209,12 +213,10 @@ Deno.test("force-owner: explains, asks the master for each slot as it stands, an
   const request = JSON.parse(client.asked[0]!.slice("force ".length));
   assertEquals(request.slots.length, 68);
   assertEquals(request.slots[0], { slot: 35, epoch: 1, isrSeq: 1 });
-  assertEquals([request.node.id, request.by, request.ownerIsDead, request.acceptEmpty], [
-    "s",
-    "alice",
-    true,
-    false,
-  ]);
+  assertEquals(
+    [request.node.id, request.by, request.ownerIsDead, request.acceptEmpty],
+    ["s", "alice", true, false],
+  );
 });
 
 Deno.test("status --output json reports who has forced an owner on slots", async () => {
@@ -394,9 +396,10 @@ Deno.test("bring-back: writes the keys that no client has changed since, lists t
       return found && new TextDecoder("latin1").decode(found.value);
     };
     assertEquals(await text("old"), "there");
-    assertEquals([await text("deleted"), await text("newer"), await text("absent")], [
-      ...[undefined, "newer here", undefined],
-    ]);
+    assertEquals(
+      [await text("deleted"), await text("newer"), await text("absent")],
+      [...[undefined, "newer here", undefined]],
+    );
     assertEquals((await kv(client, ["admin", "bring-back", path, "--absent", "--yes"])).code, 0);
     assertEquals(await text("absent"), "\u00ff");
     await Deno.writeTextFile(path, "something else\n");

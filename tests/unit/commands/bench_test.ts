@@ -39,10 +39,13 @@ const DUMP_OF_SEQUENTIAL = `DUMPING ALL!!!
 async function withKeys(): Promise<FakeClient> {
   const client = new FakeClient();
   for (
-    const [key, value] of [["b", "2"], ["c", "3"], ["e", "4"], ["bench:os", "100"], [
-      "bench:ds",
-      "98",
-    ]] as const
+    const [key, value] of [
+      ["b", "2"],
+      ["c", "3"],
+      ["e", "4"],
+      ["bench:os", "100"],
+      ["bench:ds", "98"],
+    ] as const
   ) {
     await client.put(key, value);
   }
@@ -232,15 +235,18 @@ async function run(
   client.ports = { clock, random: random.fork("client") };
   const kept: OperationRecord[] = [];
   const lines: string[] = [];
-  const running = runCheck({ ...OPTIONS, ...changes }, {
-    clock,
-    random,
-    connect: () => Promise.resolve(client),
-    ports,
-    keep: (record) => kept.push(record),
-    report: (line) => lines.push(line),
-    stop: stopAfterMs < Infinity ? clock.sleep(stopAfterMs) : new Promise(() => {}),
-  });
+  const running = runCheck(
+    { ...OPTIONS, ...changes },
+    {
+      clock,
+      random,
+      connect: () => Promise.resolve(client),
+      ports,
+      keep: (record) => kept.push(record),
+      report: (line) => lines.push(line),
+      stop: stopAfterMs < Infinity ? clock.sleep(stopAfterMs) : new Promise(() => {}),
+    },
+  );
   let hasEnded = false;
   void Promise.allSettled([running]).then(() => hasEnded = true);
   assert(await scheduler.runUntil(() => hasEnded, 600_000), "the run has not ended");

@@ -155,16 +155,16 @@ Deno.test("console: a node keeps its colour, its name and its measures after it 
   see(START, "abc", 6000);
   const nodes = see(after!, "bc", 16_000);
   assertEquals(nodes.map(({ name, color }) => `${name} ${color}`), ["node-a 0", "node-b 1", "node-c 2"]);
-  assertEquals(nodes.map(({ columns }) => columns.reads.slice(-3)), [[10, null, null], [10, 0, 0], [
-    10,
-    0,
-    0,
-  ]]);
-  assertEquals(nodes.map(({ columns }) => columns.freeBytes.slice(-3)), [[7, null, null], [7, 7, 7], [
-    7,
-    7,
-    7,
-  ]]);
+  assertEquals(nodes.map(({ columns }) => columns.reads.slice(-3)), [
+    [10, null, null],
+    [10, 0, 0],
+    [10, 0, 0],
+  ]);
+  assertEquals(nodes.map(({ columns }) => columns.freeBytes.slice(-3)), [
+    [7, null, null],
+    [7, 7, 7],
+    [7, 7, 7],
+  ]);
   const texts = (nowMs: number) => past.events(nowMs).map(({ text }) => text);
   assertEquals(texts(startMs + 16_000), [
     "node-a stopped answering",
@@ -199,9 +199,12 @@ Deno.test("console: without TLS only its own hosts get keys, and other sites nev
   assert(isShown({ host: "other.example" }, true));
   assert(isShown({ origin: "http://localhost:9780" }) && isShown({ fetchSite: "same-origin" }));
   for (
-    const fields of [{ origin: "http://localhost:3000" }, { origin: "null" }, { fetchSite: "same-site" }, {
-      fetchSite: "cross-site",
-    }]
+    const fields of [
+      { origin: "http://localhost:3000" },
+      { origin: "null" },
+      { fetchSite: "same-site" },
+      { fetchSite: "cross-site" },
+    ]
   ) {
     assert(!isShown(fields) && !isShown(fields, true), JSON.stringify(fields));
   }

@@ -137,18 +137,16 @@ Deno.test("explain: a slot in transfer, a missing key, an owner that does not re
   told.change((entry, slot) => slot === 34 ? { ...entry, owner: ref("b"), isr: [ref("b")] } : entry);
   fake.ringChanges = told.ring;
   const { code, stdout } = await kv(fake, ["explain", "c"]);
-  assertEquals([code, stdout.includes("moves to a:1\n"), stdout.includes("version not found\n")], [
-    0,
-    true,
-    true,
-  ]);
+  assertEquals(
+    [code, stdout.includes("moves to a:1\n"), stdout.includes("version not found\n")],
+    [0, true, true],
+  );
   fake.failing.set("c", new UnreachableError("no answer"));
   const failed = await kv(fake, ["explain", "c"]);
-  assertEquals([failed.code, failed.stderr, failed.stdout.includes("version unknown\n")], [
-    3,
-    "kv: no answer\n",
-    true,
-  ]);
+  assertEquals(
+    [failed.code, failed.stderr, failed.stdout.includes("version unknown\n")],
+    [3, "kv: no answer\n", true],
+  );
 });
 
 Deno.test("explain: a slot without an owner", async () => {
@@ -251,11 +249,10 @@ Deno.test("status: the verdict comes first, and unavailable slots make the exit 
   ]);
   const [, json] = await status("--output", "json");
   const { verdict } = JSON.parse(String(json).split("\n")[0]!);
-  assertEquals([verdict.state, verdict.problems.length, verdict.problems[0].slots.length], [
-    "unavailable",
-    2,
-    69,
-  ]);
+  assertEquals(
+    [verdict.state, verdict.problems.length, verdict.problems[0].slots.length],
+    ["unavailable", 2, 69],
+  );
 });
 
 Deno.test("explain: a key that is not UTF-8 is hashed by its bytes", async () => {

@@ -124,23 +124,26 @@ Deno.test("all commands work on keys as they do outside, and only unquoted words
     "del --prefix n --yes",
   ];
   const { code, stdout } = await kv(client, ["shell"], lines.join("\n"));
-  assertEquals([code, stdout.split("\n")], [0, [
-    "created",
-    "--ttl",
-    "created",
-    "-",
-    "2",
-    "-3",
-    "-a\t--ttl",
-    "n\t-3",
-    '"\\xff"\t-',
-    "3",
-    "n\t-3",
-    "x: not found",
-    "-a\t--ttl",
-    "1 deleted",
-    "",
-  ]]);
+  assertEquals(
+    [code, stdout.split("\n")],
+    [0, [
+      "created",
+      "--ttl",
+      "created",
+      "-",
+      "2",
+      "-3",
+      "-a\t--ttl",
+      "n\t-3",
+      '"\\xff"\t-',
+      "3",
+      "n\t-3",
+      "x: not found",
+      "-a\t--ttl",
+      "1 deleted",
+      "",
+    ]],
+  );
 });
 
 Deno.test("exit leaves, help lists all operations", async () => {
@@ -272,10 +275,10 @@ Deno.test("kv up has a script only if its input has a command", async () => {
   const unreadable = new ReadableStream<Uint8Array>({ pull: (stream) => stream.error(new Error("EBADF")) });
   assertEquals(await pendingScript({ ...recordingIo(), stdin: () => unreadable }), undefined);
   const script = await pendingScript(recordingIo("# first\nput a 1\nget a"));
-  assertEquals(await Array.fromAsync(script!, (line) => [line.number, line.text()]), [[2, "put a 1"], [
-    3,
-    "get a",
-  ]]);
+  assertEquals(await Array.fromAsync(script!, (line) => [line.number, line.text()]), [
+    [2, "put a 1"],
+    [3, "get a"],
+  ]);
 });
 
 Deno.test("fuzz: any line is split or refused, and printed words are read back exactly", async () => {

@@ -20,11 +20,14 @@ Deno.test("txn: writes only if every condition holds, and names those that do no
   assertEquals(await txn(client, "if-value a -5 if-version b 2 del a put get put"), [0, "committed\n"]);
   assertEquals(await txn(client, "get a get get"), [0, "a\nget\tput\n"]);
   const [code, json] = await txn(client, "if-absent get get a put a 1 --output json");
-  assertEquals([code, JSON.parse(json as string)], [1, {
-    outcome: "condition-failed",
-    failed: [{ key: "get", version: 4 }],
-    values: [{ key: "a", found: false }],
-  }]);
+  assertEquals(
+    [code, JSON.parse(json as string)],
+    [1, {
+      outcome: "condition-failed",
+      failed: [{ key: "get", version: 4 }],
+      values: [{ key: "a", found: false }],
+    }],
+  );
 });
 
 Deno.test("txn: a malformed step is a usage error, and nothing is written", async () => {

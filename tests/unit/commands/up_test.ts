@@ -125,10 +125,13 @@ Deno.test("a second kv up on a directory reports that, and not that ports are ta
   using taken = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const addr = `127.0.0.1:${taken.addr.port}`;
   const { code, stderr } = await kv(new FakeClient(), ["up", "--dir", directory, "--addr", addr]);
-  assertEquals([code, stderr], [
-    6,
-    `kv: kv up is already running on ${directory}. Use it with kv shell, stop it, or give another directory with --dir\n`,
-  ]);
+  assertEquals(
+    [code, stderr],
+    [
+      6,
+      `kv: kv up is already running on ${directory}. Use it with kv shell, stop it, or give another directory with --dir\n`,
+    ],
+  );
   release();
   holdDirectory(directory)();
   Deno.removeSync(directory, { recursive: true });

@@ -81,10 +81,10 @@ class Machines implements ClusterStatus {
         const server = { address, node: undefined, standby: true, sync };
         const master = { address: `${id}:10666`, node: undefined };
         if (reply === undefined) return [{ ...server, error: SILENCE }, { ...master, error: SILENCE }];
-        return [{ ...server, reply }, {
-          ...master,
-          reply: { ...REPLY, role: "master", active: id === "db2" },
-        }];
+        return [
+          { ...server, reply },
+          { ...master, reply: { ...REPLY, role: "master", active: id === "db2" } },
+        ];
       }),
     ];
   }

@@ -216,10 +216,10 @@ Deno.test("hung: after a short hang a node closes its connections only if it is 
 
 Deno.test("hung: the owner of any shard closes its connections if it was replaced, and hears of that late", async () => {
   const { connect, hang, outcome, primary, stage, topology } = await scene("node", { hasOthers: true });
-  const nodes = [{ ref: { id: "other", incarnation: 1 }, address: "b:1" }, {
-    ref: { id: "self", incarnation: 1 },
-    address: "",
-  }];
+  const nodes = [
+    { ref: { id: "other", incarnation: 1 }, address: "b:1" },
+    { ref: { id: "self", incarnation: 1 }, address: "" },
+  ];
   const ringOf = (version: number, owners: number[]) => ({
     version,
     nodes,
@@ -244,10 +244,10 @@ Deno.test("hung: the owner of any shard closes its connections if it was replace
 /** A node that is the primary, or else the owner of a shard. After `replace`, lookups find its successor. */
 async function replaceable(role: "primary" | "owner") {
   const base = await scene("node", { hasOthers: role === "owner" });
-  const nodes = [{ ref: { id: "other", incarnation: 1 }, address: "b:1" }, {
-    ref: { id: "self", incarnation: 1 },
-    address: "",
-  }];
+  const nodes = [
+    { ref: { id: "other", incarnation: 1 }, address: "b:1" },
+    { ref: { id: "self", incarnation: 1 }, address: "" },
+  ];
   const assign = (version: number, owner: number) => {
     base.primary.isSelf = role === "primary" && owner === 1;
     Object.assign(base.topology, {

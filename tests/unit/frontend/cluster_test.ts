@@ -122,10 +122,10 @@ Deno.test("cluster: the keys of a hash slot are counted and listed, and a pipeli
     ring: () => Promise.resolve({ level: LEVEL, slots: [{ owner: { id: "a" } }], nodes: [], standbys: [] }),
   });
   const ask = (...lines: string[]) => world.connect().ask(...lines.map((line) => `CLUSTER ${line}`));
-  assertEquals([await ask("COUNTKEYSINSLOT 15495", "COUNTKEYSINSLOT 0", "COUNTKEYSINSLOT 11058"), scans], [
-    ":2 :0 :1",
-    1,
-  ]);
+  assertEquals(
+    [await ask("COUNTKEYSINSLOT 15495", "COUNTKEYSINSLOT 0", "COUNTKEYSINSLOT 11058"), scans],
+    [":2 :0 :1", 1],
+  );
   assertEquals(await ask("GETKEYSINSLOT 15495 9", "GETKEYSINSLOT 15495 1"), "*2 $1 a $4 {a}x *1 $1 a");
   assertEquals(
     await ask("SLOT-STATS ORDERBY key-count LIMIT 1", "LINKS"),

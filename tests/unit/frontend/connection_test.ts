@@ -126,10 +126,10 @@ Deno.test("a subscription does not wait for an earlier one, and other commands d
   await client.ask("subscribe a");
   const confirms: ((result: undefined) => void)[] = [];
   world.lanes[0]!.subscribe = (_topic, _names, done) => void confirms.push(done);
-  assertEquals([await client.ask("subscribe b", "unsubscribe a", "subscribe c", "ping"), confirms.length], [
-    "",
-    2,
-  ]);
+  assertEquals(
+    [await client.ask("subscribe b", "unsubscribe a", "subscribe c", "ping"), confirms.length],
+    ["", 2],
+  );
   for (const done of confirms) done(undefined);
   assertMatch(await client.ask(), /subscribe \$1 b :2 .*unsubscribe \$1 a :1 .*subscribe \$1 c :2 .*pong/);
 });
@@ -163,10 +163,11 @@ Deno.test("commands run with the rights of the user who has authenticated", asyn
   assertMatch(await ann.ask("get a", "auth guess", "get a"), /^-NOAUTH .* -WRONGPASS .* -NOAUTH /);
   assertEquals(await ann.send(wire("auth", "ann") + wire("set", "a", "x".repeat(20_000))), "+OK +OK");
   await root.ask("auth ann", "get b", "auth root", "get b");
-  assertEquals(world.lanes.map(({ user, isClosed }) => [user, isClosed]), [["ann", false], ["ann", true], [
-    "root",
-    false,
-  ]]);
+  assertEquals(world.lanes.map(({ user, isClosed }) => [user, isClosed]), [
+    ["ann", false],
+    ["ann", true],
+    ["root", false],
+  ]);
   assertEquals((await ann.ask("client list")).match(/user=\w+/g), ["user=ann"]);
   assertEquals((await root.ask("client list")).match(/user=\w+/g), ["user=ann", "user=root"]);
   assertMatch(
@@ -244,10 +245,10 @@ Deno.test("a request, a transaction or subscriptions beyond their limits are ref
 Deno.test("connections and their unfinished requests are bounded together", async () => {
   const world = await FrontWorld.start({ connections: 4, allRequestBytes: 100_000 });
   const [first, second, third, small, extra] = [1, 2, 3, 4, 5].map(() => world.connect());
-  assertEquals([await extra!.ask(), extra!.isClosed], [
-    "-ERR max number of clients reached (limit: 4)",
-    true,
-  ]);
+  assertEquals(
+    [await extra!.ask(), extra!.isClosed],
+    ["-ERR max number of clients reached (limit: 4)", true],
+  );
   const whole = wire("set", "a", "x".repeat(200_000));
   const half = whole.slice(0, 60_000);
   for (const client of [first, second, third]) assertEquals(await client!.send(half), "");
@@ -347,9 +348,8 @@ Deno.test("fuzz: no sequence of the front end's commands fails unexpectedly, or 
     const world = await FrontWorld.start({}, random.chance(0.2));
     const client = world.connect();
     const names = [...world.frontEnd.commands].filter(([name, { where }]) =>
-      where === "here" && ![...DATABASE_COMMANDS, ...FLUSH_COMMANDS, ...SEARCH_COMMANDS].some((each) =>
-        each.name === name
-      ) &&
+      where === "here" &&
+      ![...DATABASE_COMMANDS, ...FLUSH_COMMANDS, ...SEARCH_COMMANDS].some((each) => each.name === name) &&
       !["quit", "wait", "info"].includes(name)
     ).map(([name]) => name).concat("client", "command", "config", "multi", "exec", "incr");
     const command = () =>
@@ -357,10 +357,13 @@ Deno.test("fuzz: no sequence of the front end's commands fails unexpectedly, or 
     await client.send(Array.from({ length: 60 }, command).join(""));
     client.receiver.closed(undefined);
     await settled();
-    assertEquals([world.frontEnd.sessions.size, world.frontEnd.totals], [0, {
-      requestBytes: 0,
-      unreadBytes: 0,
-    }]);
+    assertEquals(
+      [world.frontEnd.sessions.size, world.frontEnd.totals],
+      [0, {
+        requestBytes: 0,
+        unreadBytes: 0,
+      }],
+    );
   });
 });
 

@@ -236,9 +236,13 @@ Deno.test("INFO counts a late owner with its last reply, and no slot or node twi
     unsweptBytes: [],
     expiredKeys,
   });
-  const rounds = [[owner([0, 1], 5), owner([2], 2)], [owner([2], 2)], [], [owner([0], 5)], [
-    owner([1, 2], 2),
-  ]];
+  const rounds = [
+    [owner([0, 1], 5), owner([2], 2)],
+    [owner([2], 2)],
+    [],
+    [owner([0], 5)],
+    [owner([1, 2], 2)],
+  ];
   for (const usage of rounds) {
     world.usage = usage;
     assertMatch(await client.ask("info memory stats"), /used_memory:300 .* expired_keys:7 /);

@@ -136,10 +136,13 @@ Deno.test("loading: a subscriber is confirmed, gets messages, and stays", async 
   assertEquals(await publisher.ask("PUBLISH news hi"), ":2");
   assertMatch(await subscriber.ask(), /^\*3 \$7 message .* hi \*4 \$8 pmessage .* hi$/);
   await open();
-  assertEquals([subscriber.isClosed, world.lanes.map(({ subscribed }) => [...subscribed])], [false, [[
-    "news",
-    "n*",
-  ]]]);
+  assertEquals(
+    [subscriber.isClosed, world.lanes.map(({ subscribed }) => [...subscribed])],
+    [false, [[
+      "news",
+      "n*",
+    ]]],
+  );
 });
 
 Deno.test("loading: what needs the cluster waits, however long, unless its client has gone", async () => {

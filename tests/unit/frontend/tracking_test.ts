@@ -195,10 +195,10 @@ Deno.test("tracking: a full table invalidates its oldest keys, and an empty one 
   const { track, streams, batches } = await trackingWorld({}, { trackedKeys: 3, trackedBytes: 2000 });
   const ask = await track("optin");
   await ask("set z 1; get z", 2000);
-  assertEquals([streams.requests, batches.flatMap(({ units }) => units).filter(({ tracking }) => tracking)], [
-    0,
-    [],
-  ]);
+  assertEquals(
+    [streams.requests, batches.flatMap(({ units }) => units).filter(({ tracking }) => tracking)],
+    [0, []],
+  );
   assertEquals(await ask("client tracking on; mget a b c d"), "+OK _ _ _ _ invalidate a");
   assertEquals(await ask(`get ${"e".repeat(1200)}`), "_ invalidate b invalidate c");
   assertEquals(await ask("config set tracking-table-max-keys 1"), "invalidate d +OK");

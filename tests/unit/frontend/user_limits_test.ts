@@ -53,11 +53,11 @@ function catchUp(client: TestClient): Promise<string> {
 
 Deno.test("client-output-buffer-limit: a subscriber may fall behind as far as the user allows", async () => {
   for (
-    const [hard, behind, isClosed] of [["1000k", 900, false], ["1000k", 1100, true], [
-      "50k",
-      70,
-      true,
-    ]] as const
+    const [hard, behind, isClosed] of [
+      ["1000k", 900, false],
+      ["1000k", 1100, true],
+      ["50k", 70, true],
+    ] as const
   ) {
     const { world } = await configured("client-output-buffer-limit", `pubsub ${hard} 0 0`);
     const { client, publish } = await stalledSubscriber(world);

@@ -291,9 +291,12 @@ Deno.test("chart: own labels reach every object, but no selector and no claim", 
   }
   const { selector, template, volumeClaimTemplates } = objects["StatefulSet/kv"].spec;
   assertEquals(template.metadata.labels, { ...selector.matchLabels, team: "a", version: "12345678" });
-  assertEquals([Object.keys(selector.matchLabels).length, volumeClaimTemplates[0].metadata], [2, {
-    name: "data",
-  }]);
+  assertEquals(
+    [Object.keys(selector.matchLabels).length, volumeClaimTemplates[0].metadata],
+    [2, {
+      name: "data",
+    }],
+  );
   assertEquals(objects["Pod/kv-test"].metadata.labels["app.kubernetes.io/name"], "kv-test");
 });
 
@@ -365,10 +368,10 @@ Deno.test("chart: the file, users, sidecars and the Service's type take effect",
     },
     { name: "config", configMap: { name: "kv-config" } },
   ]);
-  assertEquals([objects["Service/kv"].spec.type, objects["Service/kv-peers"].spec.type], [
-    "LoadBalancer",
-    undefined,
-  ]);
+  assertEquals(
+    [objects["Service/kv"].spec.type, objects["Service/kv-peers"].spec.type],
+    ["LoadBalancer", undefined],
+  );
   const edited = render({ ...values, config: "maxmemory 2gb" })["StatefulSet/kv"].spec.template.metadata;
   assert(edited.annotations["kv/config-checksum"] !== metadata.annotations["kv/config-checksum"]);
 });

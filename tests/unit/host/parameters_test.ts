@@ -316,11 +316,11 @@ Deno.test("a directive has the time at which its own file arrived, and one from 
 Deno.test("a directive that would change a result stops the start, and one that asks for what kv does is taken", async () => {
   const search = ["--loadmodule", "redisearch.so"];
   for (
-    const words of [["--locale-collate", "de_DE.UTF-8"], [...search, "MINPREFIX", "3"], [
-      ...search,
-      "EXTLOAD",
-      "x",
-    ]]
+    const words of [
+      ["--locale-collate", "de_DE.UTF-8"],
+      [...search, "MINPREFIX", "3"],
+      [...search, "EXTLOAD", "x"],
+    ]
   ) {
     assertMatch(await read(...words).then(String, String), /cannot honour.*Remove/, words.join(" "));
   }

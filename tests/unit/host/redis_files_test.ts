@@ -111,10 +111,10 @@ Deno.test("log: it is retired without the files of another instance, in both of 
   }
   for (const plan of [planOf("a.aof"), planOf("c.aof")]) {
     retireLog(plan, presentLog(plan)!);
-    assertEquals([presentLog(plan), tombstoneOf(plan)], [
-      undefined,
-      `${logs}/${plan.conf.appendfilename}.manifest`,
-    ]);
+    assertEquals(
+      [presentLog(plan), tombstoneOf(plan)],
+      [undefined, `${logs}/${plan.conf.appendfilename}.manifest`],
+    );
   }
   assertEquals(namesIn(logs), ["a.aof.manifest", "b.aof.manifest", "c.aof.manifest"]);
   assertEquals(presentLog(planOf("b.aof"))?.parts, [`${logs}/b.aof.manifest`]);

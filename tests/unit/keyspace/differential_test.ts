@@ -43,11 +43,11 @@ Deno.test(
       );
       for (const [i, side] of sides.entries()) {
         const [, estimate, value] = made[1 - i]!;
-        const replies = await side.send([["set", "other", value!.text!], ["pfcount", "other"], [
-          "pfcount",
-          "own",
-          "other",
-        ]]);
+        const replies = await side.send([
+          ["set", "other", value!.text!],
+          ["pfcount", "other"],
+          ["pfcount", "own", "other"],
+        ]);
         assertEquals(replies.slice(1), [estimate, estimate]);
         assertEquals(value!.text![4], count > 300 ? "\x00" : "\x01");
       }
@@ -74,14 +74,11 @@ Deno.test("any value passes between kv and Redis by DUMP and RESTORE", needs("re
       contentOf(drawn, (await sides[1]!.send(readsOf(drawn))).map(plain)),
       await sides[1]!.send([["hexpiretime", key, ...field]]),
     ];
-    await sides[1]!.send([...commands, ["persist", key], [
-      "hsetex",
-      key,
-      "exat",
-      `${FAR_SECONDS}`,
-      ...field,
-      "v",
-    ]]);
+    await sides[1]!.send([
+      ...commands,
+      ["persist", key],
+      ["hsetex", key, "exat", `${FAR_SECONDS}`, ...field, "v"],
+    ]);
     const before = await content();
     await copy(1, key);
     await copy(0, key);

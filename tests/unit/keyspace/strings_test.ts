@@ -22,20 +22,17 @@ Deno.test("expiry: a key lives until its TTL has elapsed, and writes in place ke
   for (const command of ["incr k", "append k 0", "setbit k 15 1", "incrbyfloat k 1", "set k 5 keepttl"]) {
     redis.call(command);
   }
-  assertEquals([redis.call("pttl k"), redis.call("ttl k"), redis.call("pexpiretime k")], [
-    1500,
-    2,
-    redis.nowMs + 1500,
-  ]);
+  assertEquals(
+    [redis.call("pttl k"), redis.call("ttl k"), redis.call("pexpiretime k")],
+    [1500, 2, redis.nowMs + 1500],
+  );
   redis.nowMs += 1499;
   assertEquals([redis.call("get k"), redis.call("ttl k")], ["5", 0]);
   redis.nowMs += 1;
-  assertEquals([redis.call("get k"), redis.call("ttl k"), redis.call("incr k"), redis.call("ttl k")], [
-    null,
-    -2,
-    1,
-    -1,
-  ]);
+  assertEquals(
+    [redis.call("get k"), redis.call("ttl k"), redis.call("incr k"), redis.call("ttl k")],
+    [null, -2, 1, -1],
+  );
 });
 
 Deno.test("expiry: with an uncertain clock no key expires early, and a TTL of 0 still deletes", () => {

@@ -38,11 +38,10 @@ function step(
   const key = keyOf(id);
   const rank = rankOf(key);
   const former = model[rank]?.key === key ? model[rank]!.value : undefined;
-  assertEquals([tree.find(key), tree.get(key), tree.at(rank)], [
-    { rank, value: former },
-    former,
-    model[rank],
-  ]);
+  assertEquals(
+    [tree.find(key), tree.get(key), tree.at(rank)],
+    [{ rank, value: former }, former, model[rank]],
+  );
   const near = { key: keyOf(id + below(40)), value: "m".repeat(below(40)) };
   if (below(2) === 0 && (near.key === key || model[rankOf(near.key)]?.key !== near.key)) {
     assertEquals(tree.move(key, near), former !== undefined);

@@ -231,14 +231,18 @@ Deno.test("lua: a run finds nothing of the one before, whether that has ended, w
   const script = `local all = {} for i = 1, 12 do all[i] = (...):rep(2 ^ (i - 1)) end for i = 1, 1e7 do end`;
   const leaver = engine.compile(host, script, "test");
   const call = (spend: Host["spend"]) =>
-    engine.call(leaver, { spend }, {
-      // deno-lint-ignore require-yield
-      *prepare(lua) {
-        lua.pushString(secret);
-        return 1;
+    engine.call(
+      leaver,
+      { spend },
+      {
+        // deno-lint-ignore require-yield
+        *prepare(lua) {
+          lua.pushString(secret);
+          return 1;
+        },
+        *conclude() {},
       },
-      *conclude() {},
-    });
+    );
   let fuel = 0;
   const endings = {
     ended: () => finished(call(host.spend)),

@@ -388,11 +388,12 @@ Deno.test("ring writer: an invalid successor of a ring fails an assertion", () =
 });
 
 Deno.test("level: a node below the ring's level is refused, whether it is new or returns", () => {
-  const cases = [["b", "data", join], ["t", "standby", listStandbys], ["a", "data", relist], [
-    "s",
-    "standby",
-    relist,
-  ]] as const;
+  const cases = [
+    ["b", "data", join],
+    ["t", "standby", listStandbys],
+    ["a", "data", relist],
+    ["s", "standby", relist],
+  ] as const;
   for (const [id, role, decide] of cases) {
     const world = cluster(["a"], ["s"]);
     world.kill(id);

@@ -141,11 +141,12 @@ Deno.test("one snapshot after another: each is of one moment, also after a failo
 
 /** How far the wall clocks of the reader and of the owner are set forward, once the key is written. */
 for (
-  const [readerMs, ownerMs, msn] of [[0, 0, 1], [60_000, 0, 1], [60_000, 60_000, 1], [
-    60_000,
-    60_000,
-    13,
-  ]] as const
+  const [readerMs, ownerMs, msn] of [
+    [0, 0, 1],
+    [60_000, 0, 1],
+    [60_000, 60_000, 1],
+    [60_000, 60_000, 13],
+  ] as const
 ) {
   Deno.test(`a stalled reader lengthens no TTL in a snapshot: clocks set by ${readerMs} and ${ownerMs}, ${msn} slots`, async () => {
     const { stage, client, run } = await cluster({ msn });

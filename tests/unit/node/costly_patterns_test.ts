@@ -133,10 +133,10 @@ Deno.test("costly patterns: many patterns that are each a little costly are give
   channels.set(audienceOf("modest"), Topic.PATTERN, "a*", 1);
   for (let i = 0; i < 8; i++) channels.publish("a".repeat(600), "x".repeat(1 << 20));
   await settled();
-  assertEquals([new Set(got), got.filter((each) => each === "modest").length], [
-    new Set(["greedy: gap", "modest"]),
-    8,
-  ]);
+  assertEquals(
+    [new Set(got), got.filter((each) => each === "modest").length],
+    [new Set(["greedy: gap", "modest"]), 8],
+  );
 });
 
 Deno.test("costly patterns: PUBLISH counts its subscribers in steps, and spends fuel", () => {

@@ -168,10 +168,11 @@ for (const msn of [1, 13]) {
     const elements = Array(500).fill(VALUE).join(" ");
     const key = keysOf("key", 50).find((each) => stage.ownerOf(each) !== stage.ownerOf("list")) ?? "key";
     for (
-      const [removal, isPipelined] of [["DEL list", false], ["DEL list", true], [
-        "LTRIM list 0 9",
-        true,
-      ]] as const
+      const [removal, isPipelined] of [
+        ["DEL list", false],
+        ["DEL list", true],
+        ["LTRIM list 0 9", true],
+      ] as const
     ) {
       await limit(0);
       for (let i = 0; i < 4; i++) await call(`RPUSH list ${elements}`);

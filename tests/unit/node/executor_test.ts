@@ -206,11 +206,10 @@ Deno.test("operate: replies to operations started before the client stopped read
   assertEquals(sent.messages, [3]);
   sent.room = Infinity;
   stream.drained();
-  assertEquals([Math.max(...sent.messages), sent.messages.reduce((a, b) => a + b), sent.ended], [
-    3,
-    200,
-    true,
-  ]);
+  assertEquals(
+    [Math.max(...sent.messages), sent.messages.reduce((a, b) => a + b), sent.ended],
+    [3, 200, true],
+  );
 });
 
 Deno.test("operate: the number of waiting gets is bounded, and at the bound no message is read", async () => {
@@ -346,11 +345,14 @@ async function operationsOf(clock: TestClock, read = (): ReturnType<SlotOwner["r
   const id = { clientId: "", sequence: 0, lowestUnfinished: 1 };
   const answers: string[] = [];
   const write = (fields: Partial<IncomingWrite>, untilMs = Infinity) => {
-    operations.write({ command: COMMANDS.put, ...plain, ...id, ...fields }, {
-      done: () => answers.push("done"),
-      failed: ({ code, message }) => answers.push(`${code}: ${message}`),
-      untilMs,
-    });
+    operations.write(
+      { command: COMMANDS.put, ...plain, ...id, ...fields },
+      {
+        done: () => answers.push("done"),
+        failed: ({ code, message }) => answers.push(`${code}: ${message}`),
+        untilMs,
+      },
+    );
     return answers.at(-1) ?? "";
   };
   return { engine, operations, write, answers, owner, waiting };

@@ -88,11 +88,12 @@ Deno.test("collections are counted, and listed and watched only on request; page
 Deno.test("an unordered watch without types is refused for a slot whose data it would lack", async () => {
   const each = await world();
   const { run, complete, slotOf, stage } = each;
-  const cases = [["a", 0, RowType.String], ["b", 0, RowType.List], ["c", 9, RowType.String], [
-    "d",
-    Space.System,
-    RowType.String,
-  ]] as const;
+  const cases = [
+    ["a", 0, RowType.String],
+    ["b", 0, RowType.List],
+    ["c", 9, RowType.String],
+    ["d", Space.System, RowType.String],
+  ] as const;
   for (const [key, space, type] of cases) {
     await run(complete(slotOf(key), command([], ({ rows }) => rows.write(space, key, rowOf(type)))));
     const news = rawWatch(each, key, { anyOrder: true });

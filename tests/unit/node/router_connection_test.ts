@@ -218,10 +218,13 @@ Deno.test("a channel has the rights of a key of its name, and a notification tho
     channels.notify("$", "set", 0, `${user}:k`);
   }
   assertEquals(got, ["ann:news hi", "__keyevent@0__:set ann:k"]);
-  assertEquals([
-    channels.count("bob:news", false, () => {}),
-    finished(channels.census(ANN, Topic.CHANNEL, ["bob:news"])),
-  ], [2, []]);
+  assertEquals(
+    [
+      channels.count("bob:news", false, () => {}),
+      finished(channels.census(ANN, Topic.CHANNEL, ["bob:news"])),
+    ],
+    [2, []],
+  );
 });
 
 Deno.test("the patterns of a front end are bounded, and unsubscribing makes space", () => {

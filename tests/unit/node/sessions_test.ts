@@ -377,12 +377,10 @@ Deno.test("sessions: listings show only the keys, and backups and exports not ev
   assertEquals(await names(false), ["attached", "detached", "plain", "taken later", "in 3"]);
   assertEquals(await names(true), ["detached", "plain", "taken later"]);
   const sizes = await run(client.databases.sizes({ estimate: false, flush: false }));
-  assertEquals([sizes[0]!.keys, sizes[0]!.expiring, sizes[3]!.keys, await run(client.count(""))], [
-    4,
-    0,
-    1,
-    4,
-  ]);
+  assertEquals(
+    [sizes[0]!.keys, sizes[0]!.expiring, sizes[3]!.keys, await run(client.count(""))],
+    [4, 0, 1, 4],
+  );
 
   const saved = new Set<string>();
   const cuts: string[][] = [];

@@ -58,10 +58,10 @@ Deno.test("config: replicas counts followers, and 0 allows for every standby", (
     replicationFactor(parseConfig(text, "cfg.yaml", flags), standbys);
   assertEquals([factor("", 5), factor("replicas: 1", 5), factor("replicas: 100", 5)], [3, 2, 101]);
   assertEquals([factor("replicas: 0", 1), factor("replicas: 0", 5)], [3, 6]);
-  assertEquals([factor("replicas: 0", 5, { copies: "2" }), factor("copies: 5", 5, { replicas: "1" })], [
-    2,
-    2,
-  ]);
+  assertEquals(
+    [factor("replicas: 0", 5, { copies: "2" }), factor("copies: 5", 5, { replicas: "1" })],
+    [2, 2],
+  );
   assertStringIncludes(
     problemsOf("replicas: 1\ncopies: 3")[0]!,
     "cfg.yaml:2: copies 3 contradicts replicas 1",

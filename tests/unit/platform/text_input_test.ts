@@ -99,10 +99,10 @@ Deno.test("files are read whole up to a limit, or line by line", () => {
     Deno.writeFileSync(path, utf16le("\ufeffa: 1\rb: ü"));
     assertEquals(readTextFile(path, 20), "a: 1\nb: ü\n");
     assertThrows(() => readTextFile(path, 19), KvError, "has more than 19 bytes");
-    assertEquals(Array.from(fileLines(path), (line) => [line.number, line.text()]), [[1, "a: 1"], [
-      2,
-      "b: ü",
-    ]]);
+    assertEquals(Array.from(fileLines(path), (line) => [line.number, line.text()]), [
+      [1, "a: 1"],
+      [2, "b: ü"],
+    ]);
   } finally {
     Deno.removeSync(directory, { recursive: true });
   }

@@ -237,10 +237,10 @@ Deno.test("RDB: any damage is an error of the input, and no read goes beyond the
     };
     try {
       for (
-        const _ of new RdbReader({ name: "file", size: bytes.length, readAt }, {
-          warn() {},
-          warnOfMissedKeys() {},
-        }).keys()
+        const _ of new RdbReader(
+          { name: "file", size: bytes.length, readAt },
+          { warn() {}, warnOfMissedKeys() {} },
+        ).keys()
       );
     } catch (error) {
       if (!(error instanceof KvError && error.code === "invalid")) throw error;

@@ -11,10 +11,10 @@ function read(bytes: Uint8Array) {
   const warnings: string[] = [];
   const warn = (line: string) => void warnings.push(line);
   const readAt = (at: number, length: number) => bytes.subarray(at, at + length);
-  const reader = new RdbReader({ name: "the file", size: bytes.length, readAt }, {
-    warn,
-    warnOfMissedKeys: warn,
-  });
+  const reader = new RdbReader(
+    { name: "the file", size: bytes.length, readAt },
+    { warn, warnOfMissedKeys: warn },
+  );
   reader.keys().forEach(() => {});
   return { reader, warnings };
 }

@@ -100,10 +100,13 @@ async function read({ endpoint }: Server) {
 Deno.test("a shard port of kv leads to all shards, and only Redis has a maxmemory for each", async () => {
   await using stack = new AsyncDisposableStack();
   for (
-    const [about, limits] of [[`${KV}kv_slots:2\nkv_shards:2`, undefined], ["redis_version:8", [
-      9,
-      9,
-    ]]] as const
+    const [about, limits] of [
+      [`${KV}kv_slots:2\nkv_shards:2`, undefined],
+      ["redis_version:8", [
+        9,
+        9,
+      ]],
+    ] as const
   ) {
     const info = `${about}\ncluster_enabled:1\nmaxmemory:9`;
     const servers = [await serve(stack, info, ["a"]), await serve(stack, info, ["b"])];

@@ -67,11 +67,10 @@ Deno.test("a master that lacks an index fails the export only if it is kv", asyn
 Deno.test("an alias that moves costs no build", () => {
   const index = (name: string, ...aliases: string[]) =>
     new CatalogEntry([name, "SCHEMA", "t", "AS", "t", "TAG"], aliases);
-  const calls = aliasChanges([index("a"), index("b", "live", "kept"), index("gone", "old")], [
-    index("a", "live"),
-    index("b", "kept"),
-    index("new", "next"),
-  ]);
+  const calls = aliasChanges(
+    [index("a"), index("b", "live", "kept"), index("gone", "old")],
+    [index("a", "live"), index("b", "kept"), index("new", "next")],
+  );
   assertEquals(calls.map(({ args }) => args.join(" ")), ["ft.aliasdel live", "ft.aliasupdate live a"]);
 });
 

@@ -97,11 +97,10 @@ export class BusySlot {
     const [ours, theirs] = [this.owner, this.standby].map(({ program }) => program!.storage);
     assertEquals(theirs!.digestAt(0), ours!.digestAt(0));
     for (const { options: { disk, directory }, spool } of [ours!, theirs!]) {
-      assertEquals([spool.bytes, disk.list(`${directory}/spool`), disk.list(`${directory}/incoming`)], [
-        0,
-        [],
-        [],
-      ]);
+      assertEquals(
+        [spool.bytes, disk.list(`${directory}/spool`), disk.list(`${directory}/incoming`)],
+        [0, [], []],
+      );
     }
     assertEquals(this.stage.cluster.violations, []);
   }

@@ -306,9 +306,12 @@ Deno.test("slot owner: a write refused for a corrupt replica was not appended, a
   const before = engine.slot(SLOT).lastLsn;
   engine.distrust(SLOT, "unlike the others");
   for (
-    const fields of [{}, { command: COMMANDS.delete }, { retry: true }, {
-      condition: { absent: true },
-    }] as const
+    const fields of [
+      {},
+      { command: COMMANDS.delete },
+      { retry: true },
+      { condition: { absent: true } },
+    ] as const
   ) {
     assertThrows(() => owner.write(put(1, fields), collect(answers)), KvError, "corrupt");
   }

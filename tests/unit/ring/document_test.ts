@@ -169,10 +169,11 @@ Deno.test("document: adjacent slots that differ in one field are two runs", () =
   ];
   for (const other of others) {
     const changed = { ...ring, slots: ring.slots.map((_, slot) => slot === 50 ? other : entry) };
-    assertEquals(ringToMessage(changed).slots.map(({ first, last }) => [first, last]), [[0, 49], [50, 50], [
-      51,
-      136,
-    ]]);
+    assertEquals(ringToMessage(changed).slots.map(({ first, last }) => [first, last]), [
+      [0, 49],
+      [50, 50],
+      [51, 136],
+    ]);
     assertEquals(ringFromJson(ringToJson(changed)), changed);
   }
 });

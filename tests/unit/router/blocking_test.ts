@@ -271,10 +271,11 @@ Deno.test("blocked clients are released when the cluster begins to follow a Redi
     await block("xread block 0 streams s $"),
     await block("blpop a b c d 0"),
   ];
-  const replayer = new Replayer({ ...ports, client, backend: router }, {
-    source: "redis:6379",
-    runner: "import",
-  }, undefined);
+  const replayer = new Replayer(
+    { ...ports, client, backend: router },
+    { source: "redis:6379", runner: "import" },
+    undefined,
+  );
   await run(replayer.takeOver());
   for (const { reply } of clients) assertMatch(await run(reply), /^UNBLOCKED /);
   assert((await block("xread block 0 streams s $")).lane.isBlocked, "a replica's own readers wait");
@@ -311,10 +312,16 @@ Deno.test("a row says how it blocks exactly if it has the flag", () => {
 });
 
 Deno.test("a reply decodes alike in both protocols, and only when it is whole", () => {
-  const reply: Reply = [OK, -1, true, null, NULL_ARRAY, { type: "error", text: "ERR no" }, {
-    type: "map",
-    items: ["a\r\n", { type: "double", text: "1.5" }],
-  }, { type: "verbatim", format: "txt", text: "v" }];
+  const reply: Reply = [
+    OK,
+    -1,
+    true,
+    null,
+    NULL_ARRAY,
+    { type: "error", text: "ERR no" },
+    { type: "map", items: ["a\r\n", { type: "double", text: "1.5" }] },
+    { type: "verbatim", format: "txt", text: "v" },
+  ];
   const value = ["OK", -1, 1, null, null, "ERR no", ["a\r\n", "1.5"], "v"];
   for (const protocol of [2, 3] as const) {
     const text = readBinary(encodeReply(reply, protocol));

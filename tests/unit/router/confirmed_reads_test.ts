@@ -58,10 +58,10 @@ Deno.test("confirmed reads: those of a turn need no batch, and share one heartbe
   replies.push(connect()("exists k"));
   assertEquals(replies.filter(({ atOnce }) => atOnce !== undefined), []);
   assertEquals(await run(Promise.all(replies)), ["1", "1", "1 1", "1"]);
-  assertEquals([batches, briefs.map(({ heartbeat }) => heartbeat!.slots.length)], [
-    0,
-    followers.map(() => 2),
-  ]);
+  assertEquals(
+    [batches, briefs.map(({ heartbeat }) => heartbeat!.slots.length)],
+    [0, followers.map(() => 2)],
+  );
 });
 
 Deno.test("confirmed reads: after a hidden pause, a deposed owner's front end shows nothing old", async () => {

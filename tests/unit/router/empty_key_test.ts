@@ -10,11 +10,10 @@ for (const msn of [1, 13]) {
     const { call, connect, run, client, stage, ports: { clock } } = await world({ msn });
     const popped = connect().send("BLPOP  0");
     await stage.pass(1000);
-    assertEquals([await call("RPUSH  x"), await run(popped), await call("SET  v PX 20000")], [
-      "1",
-      " x",
-      "OK",
-    ]);
+    assertEquals(
+      [await call("RPUSH  x"), await run(popped), await call("SET  v PX 20000")],
+      ["1", " x", "OK"],
+    );
     const saved: SavedRow[] = [];
     await run(
       client.snapshot({ put: (_, row) => void saved.push(row), delete() {}, clear() {}, setClocks() {} }),
@@ -22,10 +21,10 @@ for (const msn of [1, 13]) {
     const exported = await run(
       Array.fromAsync(keysIn({ client, clock }, { prefix: new Uint8Array(0), db: undefined })),
     );
-    assertEquals([...saved, ...exported].map(({ key, value }) => [key.length, value.length]), [[0, 1], [
-      0,
-      1,
-    ]]);
+    assertEquals([...saved, ...exported].map(({ key, value }) => [key.length, value.length]), [
+      [0, 1],
+      [0, 1],
+    ]);
     assertEquals(await run(Array.fromAsync(client.list(""))), []);
     for (const node of stage.cluster.nodes) {
       node.kill("power");

@@ -174,10 +174,10 @@ Deno.test("many queues: a pop that is queued without a try", async (t) => {
     const replies = await run(Promise.all(Array.from({ length: 50 }, () => connect().send(text))));
     network.healAll();
     const tries = batches.flatMap(({ units }) => units).filter(({ calls }) => calls.length > 0);
-    assertEquals([new Set(replies), new Set(tries.map(({ connection }) => connection)).size], [
-      new Set(["nil"]),
-      2,
-    ]);
+    assertEquals(
+      [new Set(replies), new Set(tries.map(({ connection }) => connection)).size],
+      [new Set(["nil"]), 2],
+    );
   });
 
   await t.step("is served after a failover", async () => {

@@ -36,8 +36,11 @@ async function scene(isDirect: boolean) {
       new Promise<string>((resolve) => {
         const arrival = { nowMs: ports.clock.monotonicMs(), isFollowed: false };
         const unit = newUnit([text.split(" ")]);
-        lane.run(unit, (result) =>
-          resolve("replies" in result ? plain(result.replies[0]!) : result.message), arrival);
+        lane.run(
+          unit,
+          (result) => resolve("replies" in result ? plain(result.replies[0]!) : result.message),
+          arrival,
+        );
         afterEach();
       })
     ));

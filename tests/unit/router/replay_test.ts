@@ -91,10 +91,11 @@ for (const config of [{ msn: 1 }, { msn: 13 }, { msn: 13, largeRows: 0 }]) {
 
   Deno.test(`modules: JSON commands have the results of the source's module: ${name}`, async () => {
     const { call, commit, run, writer } = await replica(config);
-    const results = [["RedisJSON 8", "nil; [3.0]"], ["RedisJSON 2", "{}; [3.0]"], [
-      "valkey-json",
-      "{}; [3]",
-    ]] as const;
+    const results = [
+      ["RedisJSON 8", "nil; [3.0]"],
+      ["RedisJSON 2", "{}; [3.0]"],
+      ["valkey-json", "{}; [3]"],
+    ] as const;
     for (const [jsonDialect, result] of results) {
       await run(writer.commit({ jsonDialect }));
       await commit(1, 'JSON.SET a $ {"x":1}; JSON.DEL a $.x; JSON.SET b $ [1.5]; JSON.NUMMULTBY b $[0] 2');

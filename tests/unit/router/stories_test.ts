@@ -123,11 +123,10 @@ Deno.test("router stories: SETs log no replies, and an inquiry gets theirs, not 
   assertEquals(await call("incr k"), "1");
   killAtCommit("k");
   const replies = await run(Promise.all([connect().send("set k a"), connect().send("set k b")]));
-  assertEquals([replies, count(BatchKind.WRITE_BATCH), count(BatchKind.INQUIRY) > 0], [
-    ["OK", "OK"],
-    2,
-    true,
-  ]);
+  assertEquals(
+    [replies, count(BatchKind.WRITE_BATCH), count(BatchKind.INQUIRY) > 0],
+    [["OK", "OK"], 2, true],
+  );
   assertEquals(await call("get k"), "b");
 });
 

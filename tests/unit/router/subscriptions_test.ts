@@ -183,11 +183,10 @@ Deno.test("a subscription that waits for a dead owner gets what others publish m
   stage.cluster.network.cut(stage.cluster.clients[0]!.name, dying.name);
   let reply: string | undefined;
   void subscriber.subscribe("channel", channel).then((text) => reply = text);
-  assertEquals([await run(publisher.send(`publish ${channel} 1`)), reply, subscriber.messages], [
-    "1",
-    undefined,
-    [],
-  ]);
+  assertEquals(
+    [await run(publisher.send(`publish ${channel} 1`)), reply, subscriber.messages],
+    ["1", undefined, []],
+  );
   dying.kill("process");
   await stage.until("the subscription is confirmed", () => reply !== undefined);
   assertEquals([reply, subscriber.messages], ["OK", [`${channel} 1`]]);
@@ -227,10 +226,13 @@ Deno.test("notify-keyspace-events reaches the other front ends although it was s
 Deno.test("notify-keyspace-events reads back as in Redis", async () => {
   const events = new KeyspaceEvents();
   for (
-    const [given, text] of [["gKE", "gKE"], ["$lshzxeKE", "$lshzxeKE"], ["KA", "AK"], ["EAm", "AEm"], [
-      "",
-      "",
-    ]]
+    const [given, text] of [
+      ["gKE", "gKE"],
+      ["$lshzxeKE", "$lshzxeKE"],
+      ["KA", "AK"],
+      ["EAm", "AEm"],
+      ["", ""],
+    ]
   ) {
     await events.set(given!);
     assertEquals(events.text, text);
@@ -239,10 +241,10 @@ Deno.test("notify-keyspace-events reads back as in Redis", async () => {
 
 Deno.test("publishing needs the right to write a key of the channel's name", async () => {
   const { complete, run } = await txnWorld();
-  const rules = [{ prefix: bytesOf(""), access: KeyAccess.READ }, {
-    prefix: bytesOf("ann:"),
-    access: KeyAccess.WRITE,
-  }];
+  const rules = [
+    { prefix: bytesOf(""), access: KeyAccess.READ },
+    { prefix: bytesOf("ann:"), access: KeyAccess.WRITE },
+  ];
   const caller = new UserRights({ name: "ann", admin: false, tokenHash: "", rules });
   const publish = (channel: string) =>
     run(complete(0, command([], (context) => context.publish(channel, "hi")), { caller }));

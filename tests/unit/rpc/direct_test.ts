@@ -81,10 +81,12 @@ Deno.test("direct: a frame that is too long or out of order is refused before it
   withServer(async ({ address }) => {
     const tooLong = frame(Frame.Message, undefined, MESSAGE_BYTES_MAX + 1);
     for (
-      const parts of [[frame(Frame.Open, undefined, 1 << 20)], [OPEN, tooLong], [OPEN, OPEN], [
-        OPEN,
-        frame(7),
-      ]]
+      const parts of [
+        [frame(Frame.Open, undefined, 1 << 20)],
+        [OPEN, tooLong],
+        [OPEN, OPEN],
+        [OPEN, frame(7)],
+      ]
     ) {
       assertMatch(String(await exchange(address, parts)), /unknown kind, out of order, or longer/);
     }

@@ -252,10 +252,10 @@ Deno.test("rpc errors: every code comes back as it was, by status and by detail"
     assertEquals(status.code, grpcCode);
     for (const back of [errorFromStatus(status, "y"), errorFromDetail(errorToDetail(error))]) {
       assertEquals([back.code, back.message], [error.code, message]);
-      assertEquals([back.fields.slot, back.fields.ringVersion], [
-        error.fields.slot,
-        error.fields.ringVersion,
-      ]);
+      assertEquals(
+        [back.fields.slot, back.fields.ringVersion],
+        [error.fields.slot, error.fields.ringVersion],
+      );
       assertEquals(back instanceof UnreachableError, code === "unreachable");
     }
   }

@@ -10,11 +10,14 @@ const turn = () => new Promise((resolve) => setTimeout(resolve));
 /** `seen` returns what both ends have been told since its last call. */
 function open(onRequest: (request: string, server: LocalStream<string, string>) => void = () => {}) {
   const events: string[] = [];
-  const server: LocalStream<string, string> = new LocalStream({
-    message: (reply) => events.push(`reply ${reply}`),
-    drained: () => events.push("drained"),
-    closed: (error) => events.push(`client closed: ${error?.message}`),
-  }, { failed: () => events.push("failed"), closed: () => events.push("released") });
+  const server: LocalStream<string, string> = new LocalStream(
+    {
+      message: (reply) => events.push(`reply ${reply}`),
+      drained: () => events.push("drained"),
+      closed: (error) => events.push(`client closed: ${error?.message}`),
+    },
+    { failed: () => events.push("failed"), closed: () => events.push("released") },
+  );
   server.start(() => ({
     message: (request) => {
       events.push(`request ${request}`);
@@ -41,12 +44,10 @@ const closes = (reason?: string) => ["released", `server closed: ${reason}`, `cl
 
 Deno.test("local stream: messages keep their order, arrive after the call has returned, and before the end", async () => {
   const { client, events, seen } = open((request, server) => server.send(request.toUpperCase()));
-  assertEquals([client.send("a"), client.send("b"), client.end(), client.send("c")], [
-    true,
-    true,
-    undefined,
-    false,
-  ]);
+  assertEquals(
+    [client.send("a"), client.send("b"), client.end(), client.send("c")],
+    [true, true, undefined, false],
+  );
   assertEquals(events, []);
   assertEquals(await seen(), ["request a", "request b", "ended", "reply A", "reply B", ...closes()]);
 });

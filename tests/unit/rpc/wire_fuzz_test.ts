@@ -60,11 +60,15 @@ function scalarOf({ resolvedType, type }: protobuf.Field): string {
 }
 
 function mutate(random: SeededRandom, bytes: Uint8Array): Uint8Array {
-  const inserted = random.pick([[], [0], [0x80], [0x7b, 0x7c], [0x0c], [...random.bytes(1)], [
-    0xff,
-    0xff,
-    0x7f,
-  ]]);
+  const inserted = random.pick([
+    [],
+    [0],
+    [0x80],
+    [0x7b, 0x7c],
+    [0x0c],
+    [...random.bytes(1)],
+    [0xff, 0xff, 0x7f],
+  ]);
   const at = random.below(bytes.length + 1);
   return Uint8Array.from([...bytes.subarray(0, at), ...inserted, ...bytes.subarray(at + random.below(2))]);
 }

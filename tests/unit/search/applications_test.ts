@@ -47,12 +47,15 @@ async function redisOm({ redis, repeat }: Scene): Promise<void> {
   assertEquals(await redis.call("FT.SEARCH people * LIMIT 0 0 GEOFILTER Home 2 0 120 km"), [2]);
   assertEquals(await redis.call("FT.SEARCH people ? LIMIT 0 0 DIALECT 2", "@Home:[4.0 0.0 70.0 mi]"), [3]);
   const grouped = "FT.AGGREGATE people * GROUPBY 1 @Team REDUCE COUNT 0 AS n SORTBY 2 @Team ASC";
-  assertEquals(await redis.pages(`${grouped} WITHCURSOR COUNT 1 MAXIDLE 300000 DIALECT 2`), [[[
-    "Team",
-    "t1",
-    "n",
-    "2",
-  ]], [["Team", "t2", "n", "2"]]]);
+  assertEquals(await redis.pages(`${grouped} WITHCURSOR COUNT 1 MAXIDLE 300000 DIALECT 2`), [
+    [[
+      "Team",
+      "t1",
+      "n",
+      "2",
+    ]],
+    [["Team", "t2", "n", "2"]],
+  ]);
 }
 
 /** Its scheduler creates an index when an aggregation fails. It also asks for TEMPORARY, which kv refuses. */

@@ -41,11 +41,12 @@ for (const msn of [1, 13]) {
     await redis.call("CONFIG SET search-default-dialect 1 search-compatibility valkey");
     assertEquals([await counts(), await counts(" DIALECT 2")], ["2,2,2,2", "1,1,1,1"]);
 
-    const cases = [["auto", "GlidePy", false], ["auto", "redis-py", true], ["redis", "GlideJS", true], [
-      "valkey",
-      "other",
-      false,
-    ]] as const;
+    const cases = [
+      ["auto", "GlidePy", false],
+      ["auto", "redis-py", true],
+      ["redis", "GlideJS", true],
+      ["valkey", "other", false],
+    ] as const;
     for (const [setting, library, hasMaps] of cases) {
       const client = connect();
       for (

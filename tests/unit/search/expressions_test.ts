@@ -32,17 +32,21 @@ function checkFilters(
 }
 
 Deno.test("a filter gets a hash's NUMERIC field as text", () => {
-  checkFilters("code NUMERIC", { a: { code: "4711" }, b: { code: "0" }, c: { code: "047" } }, {
-    'startswith(@code, "47")': "a",
-    "strlen(@code) == 3": "c",
-    "@code": "a b c",
-    "@code && 1": "a b c",
-    "!(!@code)": "a b c",
-    '@code != "47"': "a b c",
-    "@code == 47": "c",
-    "@code > 100": "a",
-    "@code - 47": "a b",
-  });
+  checkFilters(
+    "code NUMERIC",
+    { a: { code: "4711" }, b: { code: "0" }, c: { code: "047" } },
+    {
+      'startswith(@code, "47")': "a",
+      "strlen(@code) == 3": "c",
+      "@code": "a b c",
+      "@code && 1": "a b c",
+      "!(!@code)": "a b c",
+      '@code != "47"': "a b c",
+      "@code == 47": "c",
+      "@code > 100": "a",
+      "@code - 47": "a b",
+    },
+  );
 });
 
 Deno.test("a filter takes a NUMERIC field for a text beside a field and under a negation, and for a number as a position", () => {

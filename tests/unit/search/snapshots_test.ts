@@ -135,9 +135,12 @@ Deno.test("a document that needs too much memory fails, and leaves nothing behin
   const words = Array.from({ length: 9000 }, (_, i) => `w${i}`);
   slots.put("other", JSON.stringify({ t: "small", notIndexed: "x".repeat(2 * bytesMax) }));
   for (
-    const large of [{ t: words.join(" ") }, { t: " ".repeat(bytesMax) }, { g: words }, {
-      n: words.map(() => 1),
-    }]
+    const large of [
+      { t: words.join(" ") },
+      { t: " ".repeat(bytesMax) },
+      { g: words },
+      { n: words.map(() => 1) },
+    ]
   ) {
     slots.put("k", '{"t":"small"}');
     assertEquals(slots.put("k", JSON.stringify(large)), "failed");

@@ -56,10 +56,10 @@ Deno.test("a floor hides the older rows of its database from all reads, until th
   assertEquals([engine.read(SLOT, "a"), engine.readRow(SLOT, 0, "a")], [undefined, undefined]);
   assertEquals([engine.readUncached(SLOT, "a"), engine.rowInfo(SLOT, 0, "a")], [undefined, undefined]);
   assertEquals([engine.versionOf(SLOT, "a"), engine.expiresAtMsOf(SLOT, "a")], [0, 0]);
-  assertEquals([engine.typeOf(SLOT, "a"), engine.flushed.typeOf(SLOT, 0, "a")], [
-    RowType.String,
-    RowType.Hash,
-  ]);
+  assertEquals(
+    [engine.typeOf(SLOT, "a"), engine.flushed.typeOf(SLOT, 0, "a")],
+    [RowType.String, RowType.Hash],
+  );
   assertEquals(engine.versionOf(SLOT, "b"), 3);
   assertEquals(engine.rowInfo(SLOT, 1, "a")?.version, 1);
   assertEquals(engine.flushed.scan(SLOT, 0, 0, 100).keys.sort(), ["a", "c"]);

@@ -168,11 +168,10 @@ Deno.test("log: a segment ends where only zeros follow, but not within a group",
   }
   padded[padded.length - 1] = 1;
   const stray = scanSegment(padded, "f", 1000, SALT);
-  assertEquals([[...stray.records()].length, stray.broken[0]!.offset, stray.end], [
-    1,
-    bytes.length,
-    1000 + padded.length,
-  ]);
+  assertEquals(
+    [[...stray.records()].length, stray.broken[0]!.offset, stray.end],
+    [1, bytes.length, 1000 + padded.length],
+  );
 });
 
 Deno.test("log: a segment grows in steps, and continues where a full disk has truncated it", () => {
@@ -243,11 +242,10 @@ Deno.test("log: a frame inside a value is not mistaken for a record", () => {
   const bytes = segmentWith(inner, 1000);
   bytes[GROUP_HEAD_BYTES + 30]! ^= 1;
   const outer = scanSegment(bytes, "f", 1000, SALT);
-  assertEquals([[...outer.records()], outer.broken.length, outer.broken[0]!.offset], [
-    [],
-    1,
-    GROUP_HEAD_BYTES,
-  ]);
+  assertEquals(
+    [[...outer.records()], outer.broken.length, outer.broken[0]!.offset],
+    [[], 1, GROUP_HEAD_BYTES],
+  );
 });
 
 Deno.test("simulated disk: unsynced data may be lost, kept or torn; names need a directory sync", async () => {

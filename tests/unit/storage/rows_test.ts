@@ -112,11 +112,12 @@ Deno.test("rows: the log repairs a fuzzy incremental snapshot in every space", a
   for (const record of snapshot.records) incoming.add(record.slice());
   await incoming.install(snapshot);
   for (const effects of meanwhile) await commit(follower, ...effects);
-  assertEquals(rowsOf(follower, 1), [["16#back", 4, "g"], ["5#kept", 1, "b"], ["gone", 4, "4#h"], [
-    "kept",
-    1,
-    "2#a",
-  ]]);
+  assertEquals(rowsOf(follower, 1), [
+    ["16#back", 4, "g"],
+    ["5#kept", 1, "b"],
+    ["gone", 4, "4#h"],
+    ["kept", 1, "2#a"],
+  ]);
   assertEquals(follower.digestAt(1), owner.digestAt(1));
 });
 

@@ -66,16 +66,10 @@ Deno.test("runner: each simulator gets seeds in the full tier, and others each n
   const runs = [seedsAt(today, "quick", "full"), seedsAt(today, "long"), seedsAt(tomorrow, "long")];
   for (const seeds of runs) {
     const simulators = new Set(seeds.map((each) => each.split(" ")[0]));
-    assertEquals([...simulators], [
-      "cluster",
-      "peers",
-      "archive",
-      "following",
-      "verdict",
-      "partitions",
-      "slow",
-      "hangs",
-    ]);
+    assertEquals(
+      [...simulators],
+      ["cluster", "peers", "archive", "following", "verdict", "partitions", "slow", "hangs"],
+    );
   }
   assertEquals(new Set(runs.flat()).size, runs.flat().length);
   assertEquals(seedsAt(tomorrow, "quick", "full"), runs[0]);

@@ -218,10 +218,7 @@ Deno.test("a backup lowers the priority of every thread, also without a start sc
 Deno.test("scripts/zk stop: says when there is nothing to stop", () =>
   inDirectory(async (directory) => {
     const { code, out } = await run("zk", ["stop", "--dir", directory], { KV_DENO: Deno.execPath() });
-    assertEquals([code, out], [
-      3,
-      `no ensemble in ${directory}: pass the --dir that it was started with\n`,
-    ]);
+    assertEquals([code, out], [3, `no ensemble in ${directory}: pass the --dir that it was started with\n`]);
   }));
 
 Deno.test("scripts/test: a JAVA_HOME without Java is named, and nothing is installed", async () => {

@@ -171,14 +171,17 @@ export class Node {
       untilMs: Infinity,
       isAbandoned: () => false,
     };
-    this.txn.run({ ...batch, kind: "transaction", units: command ? [command] : [], ...more }, {
-      done(reply) {
-        const result = reply.results[0]?.result;
-        Object.assign(sent, { reply, text: result?.$case === "done" ? textOf(result.done) : undefined });
+    this.txn.run(
+      { ...batch, kind: "transaction", units: command ? [command] : [], ...more },
+      {
+        done(reply) {
+          const result = reply.results[0]?.result;
+          Object.assign(sent, { reply, text: result?.$case === "done" ? textOf(result.done) : undefined });
+        },
+        failed: (error) => void (sent.error = error),
+        progress: () => void (sent.progress = (sent.progress ?? 0) + 1),
       },
-      failed: (error) => void (sent.error = error),
-      progress: () => void (sent.progress = (sent.progress ?? 0) + 1),
-    });
+    );
     return sent;
   }
 

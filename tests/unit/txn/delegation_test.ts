@@ -84,11 +84,10 @@ Deno.test("delegation: a batch that comes after its inquiry does nothing", async
     send(slot, [], { kind: "inquiry", identity: { ...identity, retry: true } }),
   ) as BatchReply;
   const late = await run(send(slot, [transfer("ann", "bob", 5)], { identity })) as BatchReply;
-  assertEquals([inquiry.outcome, late.outcome, await text("ann")], [
-    Outcome.NotDone,
-    Outcome.NotDone,
-    undefined,
-  ]);
+  assertEquals(
+    [inquiry.outcome, late.outcome, await text("ann")],
+    [Outcome.NotDone, Outcome.NotDone, undefined],
+  );
 });
 
 Deno.test("delegation: a TTL set at a holder lasts its whole time, and not much longer", async () => {

@@ -157,11 +157,11 @@ Deno.test("drafts: a record decodes and encodes as many pages for 100 commands a
   await using bench = new Bench();
   const node = await bench.node(0);
   const names = Array.from({ length: 1000 }, (_, i) => `member ${i}`);
-  const fill = [["rpush", LIST, ...names], ["hset", HASH, ...names.flatMap((name) => [name, "0"])], [
-    "zadd",
-    ZSET,
-    ...names.flatMap((name) => ["0", name]),
-  ]];
+  const fill = [
+    ["rpush", LIST, ...names],
+    ["hset", HASH, ...names.flatMap((name) => [name, "0"])],
+    ["zadd", ZSET, ...names.flatMap((name) => ["0", name])],
+  ];
   await runAll(bench, node, fill.map((call) => new Calls([call])));
   const costOf = async (count: number, call: (i: number) => Args) => {
     const cost = { decoded: 0, encoded: 0 };

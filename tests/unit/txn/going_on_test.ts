@@ -216,10 +216,10 @@ Deno.test("going on: a long element needs a worker only if its copies take far l
   }
   assertEquals(await send("eval", "return #ARGV[1]", "0", element), `${element.length}`);
   assertEquals(w.counts.workers, 0);
-  assertEquals([await send("rpush", "list", "x".repeat(256 * LONG_COPY.stepFuelMax)), w.counts.workers], [
-    "1",
-    1,
-  ]);
+  assertEquals(
+    [await send("rpush", "list", "x".repeat(256 * LONG_COPY.stepFuelMax)), w.counts.workers],
+    ["1", 1],
+  );
 });
 
 Deno.test("going on: only the step that copies a long value gets more fuel", () => {

@@ -120,12 +120,10 @@ story("rows that the grantor has applied are not applied again after a failover"
   await a.start();
   c.isCutOff = false;
   await bench.pass(200);
-  assertEquals([b.stored(b1), b.stored(b2), c.stored(c1), a.engine.rowCount(A, Space.Outbox)], [
-    "2",
-    "1",
-    "1",
-    0,
-  ]);
+  assertEquals(
+    [b.stored(b1), b.stored(b2), c.stored(c1), a.engine.rowCount(A, Space.Outbox)],
+    ["2", "1", "1", 0],
+  );
 });
 
 story("names end only with the last part of a large outbox", async (bench, a, b) => {
@@ -243,11 +241,10 @@ story("an inquiry settles a batch that is waiting", async (bench, a, b) => {
   const original = a.send(set({ [b1]: 1 }), { kind: "write", identity });
   const inquiry = a.send(undefined, { kind: "inquiry", identity: { ...identity, retry: true } });
   await bench.pass(30);
-  assertEquals([inquiry.reply?.outcome, original.reply?.outcome, b.stored(b1)], [
-    Outcome.NotDone,
-    Outcome.NotDone,
-    undefined,
-  ]);
+  assertEquals(
+    [inquiry.reply?.outcome, original.reply?.outcome, b.stored(b1)],
+    [Outcome.NotDone, Outcome.NotDone, undefined],
+  );
 });
 
 story(
@@ -400,12 +397,10 @@ story("records that a full disk takes back leave no trace at holder or grantor",
   await bench.settle();
   reject(b);
   await bench.pass(200);
-  assertEquals([lost.error?.code, kept.reply?.outcome, b.stored(b1), b.stored(b2)], [
-    "disk-full",
-    Outcome.Done,
-    "1",
-    "1",
-  ]);
+  assertEquals(
+    [lost.error?.code, kept.reply?.outcome, b.stored(b1), b.stored(b2)],
+    ["disk-full", Outcome.Done, "1", "1"],
+  );
 });
 
 story("a grantor that has lost its grant applies nothing, and the holder says so", async (bench, a, b) => {

@@ -40,10 +40,11 @@ for (const config of CONFIGS) {
     using _ = oneBucket();
     const { call, watch, stage, job, remote, neighbour } = await watching(config);
     for (
-      const [commands, reply] of [[`set ${job} 1`, "OK"], [`set ${remote} 1`, "OK"], [
-        `strlen ${remote}`,
-        "1",
-      ]]
+      const [commands, reply] of [
+        [`set ${job} 1`, "OK"],
+        [`set ${remote} 1`, "OK"],
+        [`strlen ${remote}`, "1"],
+      ]
     ) {
       await call(`set ${neighbour} 1; del ${job}`);
       const exec = await watch(job);

@@ -147,9 +147,12 @@ export class S3Store implements Store {
     } catch (error) {
       if (!(error instanceof KvError)) throw error;
       const code = error.code === "unavailable" ? "unavailable" : "forbidden";
-      throw new KvError(code, `the archive ${this.url} cannot be used: ${error.message}`, {}, {
-        cause: error,
-      });
+      throw new KvError(
+        code,
+        `the archive ${this.url} cannot be used: ${error.message}`,
+        {},
+        { cause: error },
+      );
     }
   }
 

@@ -80,8 +80,9 @@ export class Hash extends MemberMap {
     const due = hash === undefined ? [] : hash.#due(max);
     if (due.length > 0) Hash.#purge(session, key, due);
     // A timer outlives a key that was lost to corruption.
-    else {rows.asExpiry(db, key, () =>
-        rows.writeTimer(db, key, hash === undefined ? Infinity : hash.#timerMs));}
+    else {
+      rows.asExpiry(db, key, () => rows.writeTimer(db, key, hash === undefined ? Infinity : hash.#timerMs));
+    }
     return due.length === max;
   }
 

@@ -168,11 +168,11 @@ Deno.test("no write makes a JSON document deeper than Redis can parse, and no pa
   kv.call("json.set", "k", "$", '{"a":[]}');
   assertEquals(kv.call("json.arrappend", "k", ".a", nested(125)), 1);
   for (
-    const words of [["json.arrappend", "$.a", 126], ["json.set", "$.b", 127], [
-      "json.merge",
-      "$.a",
-      127,
-    ]] as const
+    const words of [
+      ["json.arrappend", "$.a", 126],
+      ["json.set", "$.b", 127],
+      ["json.merge", "$.a", 127],
+    ] as const
   ) {
     const [command, path, depth] = words;
     assertMatch(kv.call(command, "k", path, nested(depth)) as string, /^-ERR recursion limit exceeded/);
