@@ -56,9 +56,21 @@ export class BufferBudget {
 }
 
 function evict(holder: Holder): void {
-  // gRPC clients report this code as RESOURCE_EXHAUSTED.
-  (holder as Partial<ServerHttp2Stream>).close?.(constants.NGHTTP2_ENHANCE_YOUR_CALM);
-  holder.destroy();
+  if ("rstCode" in holder) reset(holder as ServerHttp2Stream);
+  else holder.destroy();
+}
+
+/**
+ * Ends a gRPC stream in the next turn of the event loop, and takes no further request from it until then. Deno 2.9.11
+ * sends no reset for a stream that is destroyed while its session parses input, so the client would wait in vain.
+ */
+function reset(stream: ServerHttp2Stream): void {
+  stream.removeAllListeners("data").removeAllListeners("end");
+  setImmediate(() => {
+    // gRPC clients report this code as RESOURCE_EXHAUSTED.
+    stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+    stream.destroy();
+  });
 }
 
 /** The memory budget for requests of which only a part has arrived. */
