@@ -1,4 +1,4 @@
-# Sets the variables that a server's runtime reads at its start, so that kv cannot set them itself.
+# Sets the variables that a server's runtime reads at its start. kv's own code runs too late to set them.
 # scripts/kv and the packed kv share these lines, and run them after keep.sh.
 # shellcheck shell=sh
 

@@ -413,8 +413,8 @@ export class Replicator {
       if (follower.counts || !isWanted(follower, wanted, ringMembers)) continue;
       const lagMs = follower.joinLagMs(owner.due, wanted.mayBeLate?.includes(follower) ?? false, nowMs);
       if (lagMs === undefined) continue;
-      // The lag is sampled once per heartbeat. It may be that of one fsync, while the newest record has just missed the
-      // next one, and so waits for two. The proposal follows at another heartbeat.
+      // One fsync of the follower takes at most its lag, which is sampled once per heartbeat. A record that has just
+      // missed an fsync waits for two. The proposal follows at the next heartbeat.
       return owner.waitFor(follower, 2 * (lagMs + this.#heartbeatMs) + this.#heartbeatMs);
     }
   }
