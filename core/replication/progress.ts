@@ -139,7 +139,8 @@ const HAND_OVER_WAIT_MS_MAX = 16 * SUCCESSOR_WAIT_MS;
  */
 const JOIN_LAG_SHARE = 0.1;
 const JOIN_LAG_MS_MIN = 50;
-const JOIN_LAG_MS_MAX = 1000;
+/** The largest such lag while the slot takes writes, since they pause for about twice as long. */
+export const JOIN_LAG_MS_MAX = 1000;
 
 /** What the owner knows of one follower of a slot, in the current epoch. */
 export class Progress {
@@ -421,11 +422,16 @@ export class Progress {
 
   /**
    * Returns an upper bound on the follower's lag if that is small enough for commits to wait until it joins the in-sync
-   * set, and otherwise undefined. The accepted lag grows with time, because a follower behind a slow network never gets
-   * closer.
+   * set, and otherwise undefined. The accepted lag grows with time up to `lagMsMax`, because a follower behind a slow
+   * network never gets closer.
    */
-  joinLagMs(due: Pick<DueMarks, "through">, mayBeLate: boolean, nowMs: number): number | undefined {
-    const lagMs = Math.min(JOIN_LAG_MS_MAX, JOIN_LAG_SHARE * (nowMs - this.trailsSinceMs));
+  joinLagMs(
+    due: Pick<DueMarks, "through">,
+    lagMsMax: number,
+    mayBeLate: boolean,
+    nowMs: number,
+  ): number | undefined {
+    const lagMs = Math.min(lagMsMax, JOIN_LAG_SHARE * (nowMs - this.trailsSinceMs));
     if (lagMs < JOIN_LAG_MS_MIN) return undefined;
     return this.isReady(due.through(nowMs, lagMs), mayBeLate, nowMs) ? lagMs : undefined;
   }

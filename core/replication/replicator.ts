@@ -21,7 +21,7 @@ import {
 import { Comparison } from "./comparison.ts";
 import { ConfirmationTiming } from "./confirmation_timing.ts";
 import { Link, type LinkParts } from "./link.ts";
-import type { Limits, Progress } from "./progress.ts";
+import { JOIN_LAG_MS_MAX, type Limits, type Progress } from "./progress.ts";
 import { rank, sickMembersOf } from "./ranking.ts";
 import { CLOCKS_APART_MS } from "./owner_lease.ts";
 import { Rounds } from "./rounds.ts";
@@ -385,7 +385,9 @@ export class Replicator {
       const change = stopped === undefined || stopped.isRefused(nowMs)
         ? nextChange(owner, wanted, limits, nowMs)
         : { kind: ProposalKind.ADD_STOPPED, follower: stopped, reason: "it can lead the next start" };
-      if (change === undefined) this.#waitForTrailing(owner, wanted, nowMs);
+      // A slot that refuses writes needs any follower that could stay a member, however long deletes wait for it.
+      const joinLagMsMax = takesWrites ? JOIN_LAG_MS_MAX : lagMsMax;
+      if (change === undefined) this.#waitForTrailing(owner, wanted, joinLagMsMax, nowMs);
       const due = change === undefined || this.#removesLastHeir(owner, change) ? undefined : change;
       owner.readGrants.withheld = withheldFor(owner, due, nowMs);
       if (due !== undefined && !awaitsReadLeases(owner, due, nowMs)) changes.push({ owner, ...due });
@@ -406,12 +408,13 @@ export class Replicator {
    * Makes the slot's commits wait briefly for a follower that is always a little behind under steady writes, so that it
    * can join the in-sync set.
    */
-  #waitForTrailing(owner: SlotOwner, wanted: Wanted, nowMs: number): void {
+  #waitForTrailing(owner: SlotOwner, wanted: Wanted, lagMsMax: number, nowMs: number): void {
     if (owner.state !== "serving" || !this.#rounds.isAnswered) return;
     const { followers, ringMembers } = owner.inSync;
     for (const follower of followers) {
       if (follower.counts || !isWanted(follower, wanted, ringMembers)) continue;
-      const lagMs = follower.joinLagMs(owner.due, wanted.mayBeLate?.includes(follower) ?? false, nowMs);
+      const mayBeLate = wanted.mayBeLate?.includes(follower) ?? false;
+      const lagMs = follower.joinLagMs(owner.due, lagMsMax, mayBeLate, nowMs);
       if (lagMs === undefined) continue;
       // One fsync of the follower takes at most its lag, which is sampled once per heartbeat. A record that has just
       // missed an fsync waits for two. The proposal follows at the next heartbeat.

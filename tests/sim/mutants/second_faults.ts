@@ -32,6 +32,12 @@ export const SECOND_FAULT_MUTANTS: readonly Mutant[] = [
     "2 * (lagMs + this.#heartbeatMs) + this.#heartbeatMs",
     "lagMs + 3 * this.#heartbeatMs",
     "it never joins, so new keys are refused although two machines have room",
+  ], [
+    "second fault: a slot that refuses writes waits for no straggler that is over a second behind",
+    "replicator.ts",
+    "takesWrites ? JOIN_LAG_MS_MAX : lagMsMax",
+    "JOIN_LAG_MS_MAX",
+    "it never joins, so new keys are refused although two machines have room",
   ]]),
   ...mutantsOf("core/replication", { test, filter: "also if minInSync is 1" }, [[
     "second fault: the last follower leaves before the straggler joins",

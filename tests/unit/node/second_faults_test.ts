@@ -85,11 +85,11 @@ for (const [name, slowness] of Object.entries(SLOWNESSES)) {
   });
 }
 
-for (const syncMs of [350, 400, 550, 700, 850]) {
+for (const syncMs of [350, 400, 550, 700, 850, 1100, 1400, 2000]) {
   Deno.test(`second faults: a straggler with fsyncs of ${syncMs} ms joins while deletes go on`, async () => {
-    const { stage, owner, slow } = await besideStraggler(SLOWNESSES["a slow disk"]!);
+    const { stage, owner, slow, load } = await besideStraggler(SLOWNESSES["a slow disk"]!);
     const { program, clock } = stage.cluster.clients[0]!;
-    const keys = Array.from({ length: 400 }, (_, i) => `old ${i}`);
+    const keys = Array.from({ length: 1200 }, (_, i) => `old ${i}`);
     for (const key of keys) await stage.put(key, "1");
     // A full disk still takes these, so the straggler's disk never rests.
     clock!.every(50, () => void program!.client.delete(keys.pop()!).catch(() => {}));
@@ -97,7 +97,10 @@ for (const syncMs of [350, 400, 550, 700, 850]) {
     await stage.pass(3000);
     // The next owner begins with the shortest wait for the straggler.
     owner.disk!.full(FULL_BYTES);
-    await stage.until("it has joined", () => stage.inSync(0).includes(slow.name), 15_000);
+    await stage.until("it has joined", () => stage.inSync(0).includes(slow.name), 10_000 + 15 * syncMs);
+    const before = load.acknowledged;
+    await stage.until("new keys are taken", () => load.acknowledged >= before + 50, 15_000);
+    assert(keys.length > 0, "the deletes have ended");
   });
 }
 
