@@ -53,6 +53,7 @@ export class RedisFiles {
     const { plan } = this;
     const isNew = !systemDisk.exists(`${plan.directory}/node`);
     const { data, passed } = await findRedisFiles(plan, this.#known, isAlone);
+    await this.log.checkRights(data === undefined ? passed : [data.file, ...passed]);
     this.#passed = passed;
     this.#equalsDump = data === undefined
       ? isNew && passed.length === 0 && !this.#known.hasOrigin && !("restore-from" in plan.typed)

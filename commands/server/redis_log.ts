@@ -1,7 +1,13 @@
 /** Moves Redis' append-only log aside before the server's first write, which the log would lack. */
 
 import type { ServerContext } from "./context.ts";
-import { leaveTombstone, presentLog, retireLog, tombstoneOf } from "../../core/host/server/append_log.ts";
+import {
+  checkRetirable,
+  leaveTombstone,
+  presentLog,
+  retireLog,
+  tombstoneOf,
+} from "../../core/host/server/append_log.ts";
 import { statsOf } from "../../core/host/server/file_stats.ts";
 import type { KnownFiles, RedisFile } from "../../core/host/server/known_files.ts";
 import { KvError, messageOf, quietly } from "../../core/platform/errors.ts";
@@ -17,6 +23,25 @@ export class RedisLog {
 
   constructor(private readonly plan: ServerContext, private readonly known: KnownFiles) {
     this.failed.catch(() => {});
+  }
+
+  /**
+   * Refuses a start that would lack the right to move the log aside, before it has changed anything.
+   *
+   * @param firstFiles the files that a first start loads or passes over
+   * @throws KvError `refused`
+   */
+  async checkRights(firstFiles: readonly RedisFile[]): Promise<void> {
+    const { plan } = this;
+    const log = quietly(() => presentLog(plan));
+    // The log of a followed Redis stays, as long as that Redis writes it.
+    if (log === undefined || plan.conf.replicaof.length > 0) return;
+    try {
+      checkRetirable(plan, log);
+    } catch (cause) {
+      const isDue = firstFiles.some(({ path }) => path === log.path) || await this.known.recognizes(log);
+      if (isDue) throw cannotMove(log, cause);
+    }
   }
 
   /** Moves the log aside now or, if the node follows a Redis, when that ends. */
@@ -69,9 +94,7 @@ export class RedisLog {
     try {
       io.err(`Redis' append-only log will lack kv's writes, so it is kept as ${retireLog(plan, log)}`);
     } catch (cause) {
-      const message = `kv cannot move Redis' append-only log ${log.path} aside: ${messageOf(cause)}. ` +
-        "Redis would start on it without kv's writes. Remove the cause, or move the log away, and start kv again";
-      throw new KvError("refused", message, {}, { cause });
+      throw cannotMove(log, cause);
     }
     // If this fails, a copy of the log that is put back is moved aside too.
     return this.known.forget(log.path).catch(() => {});
@@ -90,6 +113,12 @@ export class RedisLog {
       );
     }
   }
+}
+
+function cannotMove({ path }: RedisFile, cause: unknown): KvError {
+  const message = `kv cannot move Redis' append-only log ${path} aside: ${messageOf(cause)}. ` +
+    "Redis would start on it without kv's writes. Remove the cause, or move the log away, and start kv again";
+  return new KvError("refused", message, {}, { cause });
 }
 
 /** Returns the names, sizes and times of a log's files, which change whenever Redis writes to it. */

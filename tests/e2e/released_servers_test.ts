@@ -116,6 +116,25 @@ Deno.test("a refusal of a first start leaves no store", async () => {
   await assertRefusal(path, /a node of a Redis Cluster/, () => startAlone(path, "--cluster-enabled", "yes"));
 });
 
+Deno.test("a log that kv may not move is refused before anything changes", needs("root"), async () => {
+  const fixture = loadFixture(`${RELEASES.at(-1)}-server`);
+  await using directory = await TempDirectory.make();
+  const { path } = directory;
+  const args = ["--bind", ownHost(1), "--addr", "127.0.0.1:", "--dir", path, "--appendonly", "yes"];
+  const start = () =>
+    new ServerMachine([...args, ...fixture.flags], { via: ["setpriv", "--bounding-set=-dac_override"] });
+  const reason = /cannot move Redis' append-only log .* permission denied/;
+  Deno.mkdirSync(`${path}/appendonlydir`, { mode: 0o555 });
+  Deno.writeTextFileSync(`${path}/appendonly.aof`, "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n");
+  await assertRefusal(path, reason, start);
+  unpack(fixture, systemDisk, path);
+  addKnownFile(path, "appendonly.aof");
+  await assertRefusal(path, reason, start);
+  Deno.chmodSync(`${path}/appendonlydir`, 0o755);
+  await using server = start();
+  await assertWhole(server, fixture);
+});
+
 Deno.test("a start that is refused leaves the ring at the level of the previous release", async () => {
   const fixture = loadFixture(`${RELEASES.at(-1)}-server`);
   await using directory = await TempDirectory.make();

@@ -3,6 +3,7 @@
  * moves it aside, and leaves a _tombstone_ in its place, on which Redis refuses to start.
  */
 
+import { accessSync, constants } from "node:fs";
 import { basename, dirname } from "node:path";
 import { filesOf } from "./file_stats.ts";
 import { type RedisFile, singleFile } from "./known_files.ts";
@@ -77,6 +78,14 @@ export function leaveTombstone(plan: Directives): void {
   systemDisk.makeDirectory(dirname(manifest));
   replaceByTombstone(manifest);
   systemDisk.syncDirectoryNow(plan.conf.dir);
+}
+
+/** Throws if this process may not write to a directory that {@link retireLog} changes. It changes nothing itself. */
+export function checkRetirable(plan: Directives, { path, parts }: RedisFile): void {
+  const files = [parts.includes(path) ? path : Deno.realPathSync(path), ...parts, manifestOf(plan) ?? path];
+  for (const directory of files.map(dirname)) {
+    if (systemDisk.exists(directory)) accessSync(directory, constants.W_OK);
+  }
 }
 
 /**

@@ -33,6 +33,13 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     "",
     "the last machine's refused start raises the level, and locks the previous release out",
   ]]),
+  ...mutantsOf("commands", { test: "tests/e2e/released_servers_test.ts", filter: "may not move" }, [[
+    "levels: a server learns only after its load that it may not move Redis' log",
+    "server/redis_log.ts",
+    "checkRetirable(plan, log);",
+    "",
+    "a refused start has changed the directory",
+  ]]),
   ...mutantsOf("core", { test: "tests/unit/acl/passwords_test.ts", filter: "lacks the machines" }, [[
     "levels: a server without a ring gives keys to a caller without the secret",
     "cluster/credentials.ts",
