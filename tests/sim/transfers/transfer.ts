@@ -106,6 +106,8 @@ export class Transfer {
     const there = this.kind === "join" ? dataNodes.filter((machine) => machine !== this.target) : dataNodes;
     for (const machine of there) await this.#startOne(machine);
     await this.#inPlace();
+    // A previous owner follows for a while, and would get the values.
+    await this.#until("the slot has one replica", () => this.entry.isr.length === 1);
     for (const [i, key] of this.#keys.entries()) {
       await this.#operate(key, "put", i < LARGE_KEYS ? VALUE_BYTES : 0);
     }
@@ -116,9 +118,11 @@ export class Transfer {
       await this.#startOne(this.source);
     }
     // The standby has the second replica of each slot, so a data node must fetch the slots that it gains.
+    // It starts first, since the target would otherwise be that replica for a moment.
+    for (const machine of standbys) await this.#startOne(machine);
+    await this.#inPlace();
     Object.assign(this.cluster.plan.config, { copies: 2 });
     await this.#until("the ring says so", () => this.ring.copies === 2);
-    for (const machine of standbys) await this.#startOne(machine);
     await this.#inPlace();
     void this.#load();
   }
