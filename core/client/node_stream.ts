@@ -13,6 +13,8 @@ import { routing } from "../rpc/messages.ts";
 /** A node that owes replies and is silent for this long is pinged. */
 const SILENCE_MS = 500;
 const PING_TIMEOUT_MS = 1000;
+/** While the node has long work in hand, it may miss this many pings in a row, which takes about 10 s. */
+const MISSED_PINGS_MAX = 6;
 const OTHER_NODE = "another node has its address now";
 
 export type StreamPorts = Pick<World, "clock" | "random" | "transport">;
@@ -32,6 +34,8 @@ export interface StreamListener<Reply> {
   mayOpen(): void;
   /** Whether replies are outstanding, so that silence is a reason to ping the node. */
   awaitsReply(): boolean;
+  /** Whether the node has reported progress on a request. It would drop that work if the stream ended. */
+  awaitsLongWork?(): boolean;
 }
 
 /** The stream to one node. It opens on request, pings a silent node, and backs off after a failure. */
@@ -44,6 +48,8 @@ export class NodeStream<Request, Reply extends { readonly nodeId: string }> {
   #isBlocked = false;
   #hasHeard = false;
   #isSilent = false;
+  /** The pings in a row that the node has not answered, since it last sent anything. */
+  #missedPings = 0;
   #failures = 0;
   #lastError: KvError | undefined = undefined;
   /**
@@ -131,7 +137,7 @@ export class NodeStream<Request, Reply extends { readonly nodeId: string }> {
     }
     this.#hasHeard = true;
     this.#isSilent = false;
-    this.#failures = 0;
+    this.#failures = this.#missedPings = 0;
     this.listener.received(message);
   }
 
@@ -167,6 +173,7 @@ export class NodeStream<Request, Reply extends { readonly nodeId: string }> {
     this.#cancelTimer?.();
     this.#cancelTimer = this.#outgoing = undefined;
     this.#isBlocked = this.#isSilent = false;
+    this.#missedPings = 0;
     outgoing?.cancel();
   }
 
@@ -177,7 +184,9 @@ export class NodeStream<Request, Reply extends { readonly nodeId: string }> {
     if (this.#isSilent && this.#outgoing?.localReceiver === undefined) {
       const fault = await this.#ping();
       if (generation !== this.#generation) return;
-      if (fault !== undefined && !this.#hasHeard) return this.#failed(fault);
+      this.#missedPings = fault === undefined || this.#hasHeard ? 0 : this.#missedPings + 1;
+      const allowed = this.listener.awaitsLongWork?.() ? MISSED_PINGS_MAX : 0;
+      if (this.#missedPings > allowed) return this.#failed(fault);
     }
     this.#cancelTimer = undefined;
     this.#isSilent &&= this.listener.awaitsReply();

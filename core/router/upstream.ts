@@ -67,6 +67,8 @@ interface Pending {
   readonly isWait: boolean;
   readonly done: OnResponse;
   readonly progress: (() => void) | undefined;
+  /** Whether the node has reported progress on the request. */
+  hasProgressed: boolean;
   /** The remaining parts of a batch that is uploaded in parts, until all are queued. */
   upload: Upload | undefined;
 }
@@ -120,6 +122,7 @@ export class Upstream {
         listener.changed();
       },
       awaitsReply: () => this.#owed > 0,
+      awaitsLongWork: () => this.#pending.values().some(({ hasProgressed }) => hasProgressed),
     });
   }
 
@@ -170,7 +173,7 @@ export class Upstream {
     const upload = body.$case === "batch" && bytes > REQUEST_BYTES_MAX
       ? uploadOf(body.batch, bytes)
       : undefined;
-    const id = this.#expect({ slot, isWait, done, progress, upload });
+    const id = this.#expect({ slot, isWait, done, progress, hasProgressed: false, upload });
     if (upload === undefined) this.#enqueue({ id, body }, bytes);
     else this.#continueUpload(id);
     return id;
@@ -186,7 +189,14 @@ export class Upstream {
     done: OnResponse,
     progress: () => void,
   ): OpenBatch<RedisUnit> | undefined {
-    const id = this.#expect({ slot: batch.slot, isWait: false, done, progress, upload: undefined });
+    const id = this.#expect({
+      slot: batch.slot,
+      isWait: false,
+      done,
+      progress,
+      hasProgressed: false,
+      upload: undefined,
+    });
     this.#stream.probe();
     return known(this.direct, "the direct path").open(id, batch, moment);
   }
@@ -276,7 +286,7 @@ export class Upstream {
     if (at === 0) this.#event = new Uint8Array(eventBytes);
     this.#event.set(part, at);
     this.#eventBytes += part.length;
-    if (at > SLOW_EVENT_BYTES) { for (const { progress } of this.#pending.values()) progress?.(); }
+    if (at > SLOW_EVENT_BYTES) this.#pending.values().forEach(noteProgress);
   }
 
   #dispatch({ id, body, costlyPattern }: RedisEvent): void {
@@ -284,7 +294,7 @@ export class Upstream {
     if (body?.$case === "invalidation") return this.listener.invalidated(this, body.invalidation);
     if (body?.$case === "gap") return this.listener.dropped(costlyPattern);
     if (body?.$case === "progress") {
-      this.#pending.get(body.progress)?.progress?.();
+      noteProgress(this.#pending.get(body.progress));
       return this.#continueUpload(body.progress);
     }
     const response = body?.$case === "error" ? errorFromDetail(body.error) : body;
@@ -303,4 +313,10 @@ export class Upstream {
     const lost = new UnreachableError(error.message);
     for (const { done } of pending.values()) done(lost);
   }
+}
+
+function noteProgress(pending: Pending | undefined): void {
+  if (pending === undefined) return;
+  pending.hasProgressed = true;
+  pending.progress?.();
 }

@@ -15626,6 +15626,7 @@ function infoOf({ key, type, version, ttlMs, bytes, value }) {
 // core/client/node_stream.ts
 var SILENCE_MS = 500;
 var PING_TIMEOUT_MS = 1e3;
+var MISSED_PINGS_MAX = 6;
 var OTHER_NODE = "another node has its address now";
 var NodeStream = class {
   node;
@@ -15640,6 +15641,8 @@ var NodeStream = class {
   #isBlocked;
   #hasHeard;
   #isSilent;
+  /** The pings in a row that the node has not answered, since it last sent anything. */
+  #missedPings;
   #failures;
   #lastError;
   /**
@@ -15658,6 +15661,7 @@ var NodeStream = class {
     this.#isBlocked = false;
     this.#hasHeard = false;
     this.#isSilent = false;
+    this.#missedPings = 0;
     this.#failures = 0;
     this.#lastError = void 0;
     this.#cancelTimer = void 0;
@@ -15721,7 +15725,7 @@ var NodeStream = class {
     }
     this.#hasHeard = true;
     this.#isSilent = false;
-    this.#failures = 0;
+    this.#failures = this.#missedPings = 0;
     this.listener.received(message);
   }
   #opened(greeting) {
@@ -15751,6 +15755,7 @@ var NodeStream = class {
     this.#cancelTimer?.();
     this.#cancelTimer = this.#outgoing = void 0;
     this.#isBlocked = this.#isSilent = false;
+    this.#missedPings = 0;
     outgoing?.cancel();
   }
   async #checkSilence() {
@@ -15759,7 +15764,9 @@ var NodeStream = class {
     if (this.#isSilent && this.#outgoing?.localReceiver === void 0) {
       const fault = await this.#ping();
       if (generation !== this.#generation) return;
-      if (fault !== void 0 && !this.#hasHeard) return this.#failed(fault);
+      this.#missedPings = fault === void 0 || this.#hasHeard ? 0 : this.#missedPings + 1;
+      const allowed = this.listener.awaitsLongWork?.() ? MISSED_PINGS_MAX : 0;
+      if (this.#missedPings > allowed) return this.#failed(fault);
     }
     this.#cancelTimer = void 0;
     this.#isSilent &&= this.listener.awaitsReply();

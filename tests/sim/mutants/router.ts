@@ -159,6 +159,23 @@ const SUBSCRIPTION_MUTANTS = mutantsOf("core", {
   ],
 ]);
 
+const SILENCE_MUTANTS = mutantsOf("core", { test: "tests/unit/router/silence_test.ts" }, [
+  [
+    "one missed ping ends a stream with long work",
+    "router/upstream.ts",
+    "pending.hasProgressed = true;",
+    "",
+    "a long script begins again whenever its owner stalls",
+  ],
+  [
+    "no number of missed pings ends a stream with long work",
+    "client/node_stream.ts",
+    "this.#missedPings + 1",
+    "1",
+    "commands go to a dead connection",
+  ],
+]);
+
 export const ROUTER_MUTANTS: readonly Mutant[] = [
   ...TRACKING_MUTANTS,
   ...STORY_MUTANTS,
@@ -167,4 +184,5 @@ export const ROUTER_MUTANTS: readonly Mutant[] = [
   ...QUEUE_MUTANTS,
   ...STOP_MUTANTS,
   ...SUBSCRIPTION_MUTANTS,
+  ...SILENCE_MUTANTS,
 ];
