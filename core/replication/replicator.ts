@@ -366,6 +366,10 @@ export class Replicator {
       owner.inSync.stalled = isSpare ? undefined : stalledMember(owner, limits, nowMs);
       const { followers, ringMembers, stalled } = owner.inSync;
       const takesWrites = ringMembers >= minInSync && (stalled ?? owner.followerShortage) === undefined;
+      // A slot that refuses writes needs any follower that could stay a member, however long deletes wait for it.
+      const joinLagMsMax = takesWrites ? JOIN_LAG_MS_MAX : lagMsMax;
+      // This may commit records, so it must precede the check that a follower has all that is committed.
+      owner.endWait(this.#joinWaitMs(joinLagMsMax));
       const isFailing = (member: Progress) =>
         member.isFailing(owner.due, limits, nowMs) || superfluous.some((ref) => sameRef(ref, member.ref));
       const { needed, excused, outranked } = rank(followers, { sick, minInSync, isFailing, nowMs });
@@ -385,8 +389,6 @@ export class Replicator {
       const change = stopped === undefined || stopped.isRefused(nowMs)
         ? nextChange(owner, wanted, limits, nowMs)
         : { kind: ProposalKind.ADD_STOPPED, follower: stopped, reason: "it can lead the next start" };
-      // A slot that refuses writes needs any follower that could stay a member, however long deletes wait for it.
-      const joinLagMsMax = takesWrites ? JOIN_LAG_MS_MAX : lagMsMax;
       if (change === undefined) this.#waitForTrailing(owner, wanted, joinLagMsMax, nowMs);
       const due = change === undefined || this.#removesLastHeir(owner, change) ? undefined : change;
       owner.readGrants.withheld = withheldFor(owner, due, nowMs);
@@ -415,11 +417,16 @@ export class Replicator {
       if (follower.counts || !isWanted(follower, wanted, ringMembers)) continue;
       const mayBeLate = wanted.mayBeLate?.includes(follower) ?? false;
       const lagMs = follower.joinLagMs(owner.due, lagMsMax, mayBeLate, nowMs);
-      if (lagMs === undefined) continue;
-      // One fsync of the follower takes at most its lag, which is sampled once per heartbeat. A record that has just
-      // missed an fsync waits for two. The proposal follows at the next heartbeat.
-      return owner.waitFor(follower, 2 * (lagMs + this.#heartbeatMs) + this.#heartbeatMs);
+      if (lagMs !== undefined) return owner.waitFor(follower, this.#joinWaitMs(lagMs));
     }
+  }
+
+  /**
+   * How long commits wait for a joining follower. One of its fsyncs takes at most its lag, which is sampled once per
+   * heartbeat. A record that has just missed an fsync waits for two. The proposal follows at the next heartbeat.
+   */
+  #joinWaitMs(lagMs: number): number {
+    return 2 * (lagMs + this.#heartbeatMs) + this.#heartbeatMs;
   }
 
   /** Returns the intended owner, or undefined while searches would have to wait there. An unfit owner does not wait. */

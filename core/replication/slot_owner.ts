@@ -2,6 +2,7 @@
 
 import type { Effect } from "../keyspace/rows.ts";
 import { type ErrorReason, KvError } from "../platform/errors.ts";
+import type { Cancel } from "../platform/ports.ts";
 import { Appender, type AppenderParts, type CommitWaiter } from "./appender.ts";
 import { WaitQueue } from "./wait_queue.ts";
 import type { Waiter, WriteRequest } from "./write.ts";
@@ -100,7 +101,7 @@ export class SlotOwner implements Owner {
   /** When this owner was last seen to serve, or else when it got the slot. */
   servedMs: number;
   /** The follower outside the in-sync set for which commits wait, so that it can join: see {@link waitFor}. */
-  #joining: Progress | undefined;
+  #joining: { readonly follower: Progress; readonly forMs: number; readonly cancel: Cancel } | undefined;
 
   /** Starts to own the slot. `lineage` is that of its ring entry, or 0 if no owner was ever forced. */
   constructor(parts: OwnerParts, readonly slot: number, readonly epoch: number, readonly lineage = 0) {
@@ -260,17 +261,21 @@ export class SlotOwner implements Owner {
    */
   waitFor(follower: Progress, forMs: number): void {
     if (this.#joining !== undefined) return;
-    const { clock } = this.#parts;
-    this.#joining = follower;
-    clock.after(forMs, () => {
-      this.#joining = undefined;
-      follower.trailsSinceMs = clock.monotonicMs() + forMs;
-      this.advance();
-    });
+    this.#joining = { follower, forMs, cancel: this.#parts.clock.after(forMs, () => this.endWait()) };
+  }
+
+  /** Ends the wait of {@link waitFor}, if it was to last for more than `allowedMs`. */
+  endWait(allowedMs = 0): void {
+    if (this.#joining === undefined || this.#joining.forMs <= allowedMs) return;
+    const { follower, forMs, cancel } = this.#joining;
+    cancel();
+    this.#joining = undefined;
+    follower.trailsSinceMs = this.#parts.clock.monotonicMs() + forMs;
+    this.advance();
   }
 
   get joining(): Progress | undefined {
-    return this.#joining;
+    return this.#joining?.follower;
   }
 
   /**
@@ -581,7 +586,8 @@ export class SlotOwner implements Owner {
     const lsn = this.#inSyncLsn();
     if (lsn < this.#termLsn || this.inSync.ringMembers < this.#minInSync) return 0;
     if (this.readGrants.holdsCommits()) return 0;
-    return this.#joining?.phase === "streaming" ? Math.min(lsn, this.#joining.ackedLsn) : lsn;
+    const joining = this.#joining?.follower;
+    return joining?.phase === "streaming" ? Math.min(lsn, joining.ackedLsn) : lsn;
   }
 
   /** The LSN that all members have fsynced. */

@@ -39,6 +39,13 @@ export const SECOND_FAULT_MUTANTS: readonly Mutant[] = [
     "JOIN_LAG_MS_MAX",
     "it never joins, so new keys are refused although two machines have room",
   ]]),
+  ...mutantsOf("core/replication", { test, filter: "has room again" }, [[
+    "second fault: the long wait for a straggler outlasts the full disk",
+    "replicator.ts",
+    "owner.endWait(this.#joinWaitMs(joinLagMsMax));",
+    "",
+    "writes pause for up to 10 s",
+  ]]),
   ...mutantsOf("core/replication", { test, filter: "also if minInSync is 1" }, [[
     "second fault: the last follower leaves before the straggler joins",
     "changes.ts",

@@ -2,7 +2,9 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { Config } from "../../../core/platform/config.ts";
+import { SlotOwner } from "../../../core/replication/slot_owner.ts";
 import { membersOf } from "../../../core/ring/ring.ts";
+import { observe } from "../txn/spies.ts";
 import { type Node, ThreeReplicas } from "./three_replicas.ts";
 
 const HANG_MS = 600_000;
@@ -85,24 +87,42 @@ for (const [name, slowness] of Object.entries(SLOWNESSES)) {
   });
 }
 
+/** Fills the owner's disk under steady deletes, beside a straggler whose fsyncs take `syncMs`. */
+async function fullBesideDeletes(syncMs: number) {
+  const beside = await besideStraggler(SLOWNESSES["a slow disk"]!);
+  const { stage, owner, slow } = beside;
+  const { program, clock } = stage.cluster.clients[0]!;
+  const keys = Array.from({ length: 1200 }, (_, i) => `old ${i}`);
+  for (const key of keys) await stage.put(key, "1");
+  // A full disk still takes these, so the straggler's disk never rests.
+  clock!.every(50, () => void program!.client.delete(keys.pop()!).catch(() => {}));
+  slow.disk!.delaySyncs(syncMs);
+  await stage.pass(3000);
+  // The next owner begins with the shortest wait for the straggler.
+  owner.disk!.full(FULL_BYTES);
+  return { ...beside, keys };
+}
+
 for (const syncMs of [350, 400, 550, 700, 850, 1100, 1400, 2000]) {
   Deno.test(`second faults: a straggler with fsyncs of ${syncMs} ms joins while deletes go on`, async () => {
-    const { stage, owner, slow, load } = await besideStraggler(SLOWNESSES["a slow disk"]!);
-    const { program, clock } = stage.cluster.clients[0]!;
-    const keys = Array.from({ length: 1200 }, (_, i) => `old ${i}`);
-    for (const key of keys) await stage.put(key, "1");
-    // A full disk still takes these, so the straggler's disk never rests.
-    clock!.every(50, () => void program!.client.delete(keys.pop()!).catch(() => {}));
-    slow.disk!.delaySyncs(syncMs);
-    await stage.pass(3000);
-    // The next owner begins with the shortest wait for the straggler.
-    owner.disk!.full(FULL_BYTES);
+    const { stage, slow, load, keys } = await fullBesideDeletes(syncMs);
     await stage.until("it has joined", () => stage.inSync(0).includes(slow.name), 10_000 + 15 * syncMs);
     const before = load.acknowledged;
     await stage.until("new keys are taken", () => load.acknowledged >= before + 50, 15_000);
     assert(keys.length > 0, "the deletes have ended");
   });
 }
+
+Deno.test("second faults: the long wait for a straggler ends when the full disk has room again", async () => {
+  const { stage, owner, slow, load } = await fullBesideDeletes(2000);
+  let waitMs = 0;
+  using _ = observe(SlotOwner.prototype, "waitFor", (_, [, forMs]) => waitMs = forMs);
+  await stage.until("commits wait long for the straggler", () => waitMs > 4000, 40_000);
+  slow.disk!.delaySyncs(HANG_MS);
+  owner.disk!.full(undefined);
+  const before = load.acknowledged;
+  await stage.until("new keys are taken", () => load.acknowledged > before, 2500);
+});
 
 Deno.test("second faults: of two stragglers, the much faster one is in sync", async () => {
   const { three, other, isReplaced } = await besideStraggler(lateBy(200));
