@@ -619,13 +619,21 @@ export class SlotOwner implements Owner {
       );
     }
     if (ringMembers >= minInSync) return undefined;
+    return this.#notNow(
+      `${ringMembers} of its replicas are in sync, and minInSync requires ${minInSync}; ${this.#wayToMoreReplicas()}`,
+      "too-few-replicas",
+    );
+  }
+
+  #wayToMoreReplicas(): string {
+    const next = this.inSync.followers.find(({ inRing, phase }) =>
+      !inRing && (phase === "snapshot" || phase === "streaming")
+    );
+    if (next !== undefined) return `wait until ${nameOf(next)} has caught up, which kv status shows`;
     const otherwise = this.#parts.minInSync === "auto"
       ? "remove a dead one with kv admin drain"
       : "see kv status";
-    return this.#notNow(
-      `${ringMembers} of its replicas are in sync, and minInSync requires ${minInSync}; start another node, or ${otherwise}`,
-      "too-few-replicas",
-    );
+    return `start another node, or ${otherwise}`;
   }
 
   #backpressure(): KvError | undefined {

@@ -39,6 +39,22 @@ for (const [name, layout] of Object.entries(LAYOUTS)) {
   });
 }
 
+Deno.test("one disk: while a second replica catches up, the refusal says to wait for it", async () => {
+  const three = await ThreeReplicas.start(DEFAULTS);
+  const [a, b, c] = three.nodes;
+  b.kill("process");
+  await three.inSync(2);
+  await three.stage.put("k", "1");
+  c.kill("process");
+  await three.inSync(1);
+  three.stage.cluster.network.slow(a.name, b.name, 200);
+  b.start();
+  const refusal = () => `${a.program!.ownership.ownerAt(0).writeRefusal()?.message}`;
+  await three.stage.until("it says so", () => /requires 2; wait until .+ has caught up/.test(refusal()));
+  await three.inSync(2);
+  assert(await takesWrites(three.stage));
+});
+
 Deno.test("one disk: the refusal and the status name the ways out", async () => {
   const three = await ThreeReplicas.start(DEFAULTS);
   const [, b, c] = three.nodes;
