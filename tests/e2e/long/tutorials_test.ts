@@ -57,6 +57,11 @@ async function succeeds(terminal: Terminal, command: string): Promise<void> {
   );
 }
 
+/** The first node alone is healthy too, but writes pause when the other two join. */
+async function hasAllNodes(terminal: Terminal, status: string): Promise<void> {
+  assertMatch(await terminal.run(status), /^verdict: healthy$.*^data .*^data .*^standby /ms);
+}
+
 async function followReadme(terminal: Terminal): Promise<void> {
   const readme = localized("README.md");
   await beside(
@@ -72,7 +77,7 @@ async function followReadme(terminal: Terminal): Promise<void> {
 
   // The runner has built the binary.
   for (const line of linesWith(readme, "kv standby").filter((line) => line !== "scripts/build")) {
-    if (line === "bin/kv status") await settles(line, () => succeeds(terminal, line));
+    if (line === "bin/kv status") await settles(line, () => hasAllNodes(terminal, line));
     else await succeeds(terminal, line === "bin/kv shell" ? `echo put a 1 | ${line}` : line);
   }
 }
