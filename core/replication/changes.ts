@@ -167,14 +167,14 @@ export function awaitsReadLeases(
 
 /** Returns who gets no further read leases while this change is due, or while commits wait for a follower to join. */
 export function withheldFor(
-  owner: Pick<SlotOwner, "readGrants" | "joining">,
+  owner: Pick<SlotOwner, "readGrants" | "joinerWait">,
   change: Change | undefined,
   nowMs: number,
 ): Progress | "all" | undefined {
   if (change?.kind === ProposalKind.REMOVE) return change.follower;
-  const joiner = change?.follower.counts === false ? change.follower : owner.joining;
+  const joiner = change?.follower.counts === false ? change.follower : owner.joinerWait.follower;
   if (joiner?.counts !== false) return undefined;
   // A distant follower's promise arrives before it has caught up. A grant in between would outlast the commits' wait.
-  const staysPaused = joiner === owner.joining && owner.readGrants.withheld === "all";
+  const staysPaused = joiner === owner.joinerWait.follower && owner.readGrants.withheld === "all";
   return staysPaused || !owner.readGrants.areCoveredBy(joiner, nowMs) ? "all" : undefined;
 }

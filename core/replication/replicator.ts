@@ -369,7 +369,7 @@ export class Replicator {
       // A slot that refuses writes needs any follower that could stay a member, however long deletes wait for it.
       const joinLagMsMax = takesWrites ? JOIN_LAG_MS_MAX : lagMsMax;
       // This may commit records, so it must precede the check that a follower has all that is committed.
-      owner.endWait(this.#joinWaitMs(joinLagMsMax));
+      owner.joinerWait.end(this.#joinWaitMs(joinLagMsMax));
       const isFailing = (member: Progress) =>
         member.isFailing(owner.due, limits, nowMs) || superfluous.some((ref) => sameRef(ref, member.ref));
       const { needed, excused, outranked } = rank(followers, { sick, minInSync, isFailing, nowMs });
@@ -417,7 +417,7 @@ export class Replicator {
       if (follower.counts || !isWanted(follower, wanted, ringMembers)) continue;
       const mayBeLate = wanted.mayBeLate?.includes(follower) ?? false;
       const lagMs = follower.joinLagMs(owner.due, lagMsMax, mayBeLate, nowMs);
-      if (lagMs !== undefined) return owner.waitFor(follower, this.#joinWaitMs(lagMs));
+      if (lagMs !== undefined) return owner.joinerWait.begin(follower, this.#joinWaitMs(lagMs));
     }
   }
 

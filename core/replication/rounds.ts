@@ -46,7 +46,8 @@ export class Rounds {
   due(changes: readonly OwnedChange[], transferring: boolean): readonly OwnedChange[] {
     const nowMs = this.clock.monotonicMs();
     const urgent = changes.filter(({ kind, reason, owner, follower }) => {
-      const isUrgentJoin = kind === ProposalKind.ADD && (!transferring || owner.joining === follower);
+      const isUrgentJoin = kind === ProposalKind.ADD &&
+        (!transferring || owner.joinerWait.follower === follower);
       return reason !== undefined || isUrgentJoin;
     });
     const handOvers = changes.filter(({ kind }) => kind === ProposalKind.HAND_OVER);

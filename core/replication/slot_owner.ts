@@ -1,8 +1,7 @@
 /** The owner of one slot in one epoch: when it may serve, and when its records commit. */
 
 import type { Effect } from "../keyspace/rows.ts";
-import { type ErrorReason, KvError } from "../platform/errors.ts";
-import type { Cancel } from "../platform/ports.ts";
+import { KvError } from "../platform/errors.ts";
 import { Appender, type AppenderParts, type CommitWaiter } from "./appender.ts";
 import { WaitQueue } from "./wait_queue.ts";
 import type { Waiter, WriteRequest } from "./write.ts";
@@ -12,8 +11,10 @@ import type { CleanStop } from "./clean_stop.ts";
 import { Confirmations } from "./confirmations.ts";
 import { Election } from "./election.ts";
 import { asTermMembers } from "./history.ts";
+import { JoinerWait } from "./joiner_wait.ts";
 import { OwnerLease } from "./owner_lease.ts";
 import { ReadGrants, type ReadGrantsParts } from "./read_grants.ts";
+import { Refusals } from "./refusals.ts";
 import { Retention } from "./retention.ts";
 import type { Config } from "../platform/config.ts";
 import { minInSyncOf } from "../ring/node_count.ts";
@@ -66,6 +67,7 @@ export class SlotOwner implements Owner {
   readonly election: Election;
   readonly retention: Retention;
   readonly readGrants: ReadGrants;
+  readonly joinerWait: JoinerWait;
   /** The version above which new writes are numbered after a restore. See `Ring.versionsAbove`. */
   #versionsAbove = 0;
   #minInSync: number;
@@ -91,17 +93,11 @@ export class SlotOwner implements Owner {
   /** Whether a backup holds the slot's writes off: see {@link holdForBackup}. */
   #isHeldForBackup = false;
   readonly #waiting: WaitQueue;
-  /**
-   * The last refusal. It is reused, because thousands of operations may be refused at once, and an Error costs more
-   * than a write.
-   */
-  #refusal: KvError | undefined;
+  readonly #refusals: Refusals;
   readonly #lease: OwnerLease;
   readonly #confirmations: Confirmations;
   /** When this owner was last seen to serve, or else when it got the slot. */
   servedMs: number;
-  /** The follower outside the in-sync set for which commits wait, so that it can join: see {@link waitFor}. */
-  #joining: { readonly follower: Progress; readonly forMs: number; readonly cancel: Cancel } | undefined;
 
   /** Starts to own the slot. `lineage` is that of its ring entry, or 0 if no owner was ever forced. */
   constructor(parts: OwnerParts, readonly slot: number, readonly epoch: number, readonly lineage = 0) {
@@ -113,6 +109,8 @@ export class SlotOwner implements Owner {
     this.#waiting = new WaitQueue(parts.clock);
     this.#confirmations = new Confirmations(parts.clock, () => this.readRefusal());
     this.inSync = new InSyncSet(this, parts.self);
+    this.#refusals = new Refusals(slot, this.inSync, parts.minInSync);
+    this.joinerWait = new JoinerWait(parts.clock, () => this.advance());
     this.#lease = new OwnerLease(parts, this.inSync);
     this.readGrants = new ReadGrants(parts, this, this.inSync, this.#lease);
     this.retention = new Retention(parts.engine, slot, this.inSync);
@@ -253,29 +251,6 @@ export class SlotOwner implements Owner {
 
   get held(): boolean {
     return this.#heldUntilMs > 0 && this.#parts.clock.monotonicMs() < this.#heldUntilMs;
-  }
-
-  /**
-   * Lets commits wait for a follower outside the in-sync set, for a while. It may join only when it has all that is
-   * committed, and in a slot that never rests it would always be a little behind.
-   */
-  waitFor(follower: Progress, forMs: number): void {
-    if (this.#joining !== undefined) return;
-    this.#joining = { follower, forMs, cancel: this.#parts.clock.after(forMs, () => this.endWait()) };
-  }
-
-  /** Ends the wait of {@link waitFor}, if it was to last for more than `allowedMs`. */
-  endWait(allowedMs = 0): void {
-    if (this.#joining === undefined || this.#joining.forMs <= allowedMs) return;
-    const { follower, forMs, cancel } = this.#joining;
-    cancel();
-    this.#joining = undefined;
-    follower.trailsSinceMs = this.#parts.clock.monotonicMs() + forMs;
-    this.advance();
-  }
-
-  get joining(): Progress | undefined {
-    return this.#joining?.follower;
   }
 
   /**
@@ -586,8 +561,7 @@ export class SlotOwner implements Owner {
     const lsn = this.#inSyncLsn();
     if (lsn < this.#termLsn || this.inSync.ringMembers < this.#minInSync) return 0;
     if (this.readGrants.holdsCommits()) return 0;
-    const joining = this.#joining?.follower;
-    return joining?.phase === "streaming" ? Math.min(lsn, joining.ackedLsn) : lsn;
+    return this.joinerWait.limit(lsn);
   }
 
   /** The LSN that all members have fsynced. */
@@ -605,56 +579,28 @@ export class SlotOwner implements Owner {
 
   #servingRefusal(nowMs?: number): KvError | undefined {
     return this.#appendRefusal(nowMs) ??
-      (this.#isHeldForBackup ? this.#notNow("a backup holds its writes for a moment") : undefined);
+      (this.#isHeldForBackup ? this.#refusals.notNow("a backup holds its writes for a moment") : undefined);
   }
 
   #appendRefusal(nowMs?: number): KvError | undefined {
     if (this.#state !== "serving" || !this.#lease.isInTouch(nowMs)) return this.#unavailable();
-    if (this.held) return this.#notNow("it is being handed over");
+    if (this.held) return this.#refusals.notNow("it is being handed over");
     const { ringMembers, stalled } = this.inSync;
-    const minInSync = this.#minInSync;
-    if (stalled !== undefined) {
-      return this.#notNow(
-        `${nameOf(stalled)} does not keep up, and minInSync requires ${minInSync} replicas; see kv status`,
-      );
-    }
-    if (ringMembers >= minInSync) return undefined;
-    return this.#notNow(
-      `${ringMembers} of its replicas are in sync, and minInSync requires ${minInSync}; ${this.#wayToMoreReplicas()}`,
-      "too-few-replicas",
-    );
-  }
-
-  #wayToMoreReplicas(): string {
-    const next = this.inSync.followers.find(({ inRing, phase }) =>
-      !inRing && (phase === "snapshot" || phase === "streaming")
-    );
-    if (next !== undefined) return `wait until ${nameOf(next)} has caught up, which kv status shows`;
-    const otherwise = this.#parts.minInSync === "auto"
-      ? "remove a dead one with kv admin drain"
-      : "see kv status";
-    return `start another node, or ${otherwise}`;
+    if (stalled !== undefined) return this.#refusals.stalled(stalled, this.#minInSync);
+    return ringMembers >= this.#minInSync ? undefined : this.#refusals.tooFewReplicas(this.#minInSync);
   }
 
   #backpressure(): KvError | undefined {
     const { uncommitted } = this.#parts;
-    return uncommitted.mayTake(this.appender.pending.heldBytes) ? undefined : this.#notNow(uncommitted.why);
+    return uncommitted.mayTake(this.appender.pending.heldBytes)
+      ? undefined
+      : this.#refusals.notNow(uncommitted.why);
   }
 
   #unavailable(): KvError {
-    if (this.#state !== "serving") return this.#notNow(this.#why);
-    const { effective, inTouchUntilMs } = this.inSync;
+    if (this.#state !== "serving") return this.#refusals.notNow(this.#why);
     this.#parts.leases.lapses++;
-    const missing = effective.find((follower) => follower.inTouchUntilMs === inTouchUntilMs);
-    return this.#notNow(`it waits for a lease from ${nameOf(missing)}; see kv status`);
-  }
-
-  #notNow(why: string, reason?: ErrorReason): KvError {
-    const message = `slot ${this.slot} is not served now: ${why}`;
-    if (this.#refusal?.message !== message) {
-      this.#refusal = new KvError("unavailable", message, { slot: this.slot, ...reason && { reason } });
-    }
-    return this.#refusal;
+    return this.#refusals.outOfTouch();
   }
 
   // Operations that wait for the slot to be served.
@@ -693,9 +639,4 @@ export class SlotOwner implements Owner {
     if (this.#waiting.length === 0 || this.held || this.#isHeldForBackup) return;
     if (this.canServe) this.#waiting.release();
   }
-}
-
-/** Names a follower in a message. It uses the address, by which operators know a node. */
-function nameOf(follower: Progress | undefined): string {
-  return follower?.address === undefined ? "a follower" : `its follower ${follower.address}`;
 }

@@ -20,7 +20,7 @@ export const CATCH_UP_MUTANTS: readonly Mutant[] = [
     ],
     [
       "catch-up: commits do not wait for a follower that is close",
-      "replication/slot_owner.ts",
+      "replication/joiner_wait.ts",
       "Math.min(lsn, joining.ackedLsn)",
       "lsn",
       "it trails for ever",

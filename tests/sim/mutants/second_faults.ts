@@ -42,7 +42,7 @@ export const SECOND_FAULT_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core/replication", { test, filter: "has room again" }, [[
     "second fault: the long wait for a straggler outlasts the full disk",
     "replicator.ts",
-    "owner.endWait(this.#joinWaitMs(joinLagMsMax));",
+    "owner.joinerWait.end(this.#joinWaitMs(joinLagMsMax));",
     "",
     "writes pause for up to 10 s",
   ]]),

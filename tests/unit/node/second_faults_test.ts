@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { Config } from "../../../core/platform/config.ts";
-import { SlotOwner } from "../../../core/replication/slot_owner.ts";
+import { JoinerWait } from "../../../core/replication/joiner_wait.ts";
 import { membersOf } from "../../../core/ring/ring.ts";
 import { observe } from "../txn/spies.ts";
 import { type Node, ThreeReplicas } from "./three_replicas.ts";
@@ -116,7 +116,7 @@ for (const syncMs of [350, 400, 550, 700, 850, 1100, 1400, 2000]) {
 Deno.test("second faults: the long wait for a straggler ends when the full disk has room again", async () => {
   const { stage, owner, slow, load } = await fullBesideDeletes(2000);
   let waitMs = 0;
-  using _ = observe(SlotOwner.prototype, "waitFor", (_, [, forMs]) => waitMs = forMs);
+  using _ = observe(JoinerWait.prototype, "begin", (_, [, forMs]) => waitMs = forMs);
   await stage.until("commits wait long for the straggler", () => waitMs > 4000, 40_000);
   slow.disk!.delaySyncs(HANG_MS);
   owner.disk!.full(undefined);

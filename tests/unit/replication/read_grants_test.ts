@@ -200,8 +200,8 @@ for (const delayMs of [350, 500, 650, 800]) {
     let isAdded = false;
     trio.onProposal = ({ kind }) => isAdded ||= kind === ProposalKind.ADD;
     trio.offer({ isr });
-    await trio.msUntil(() => owner.joining !== undefined, 10_000);
-    await trio.msUntil(() => isAdded || owner.joining === undefined);
+    await trio.msUntil(() => owner.joinerWait.follower !== undefined, 10_000);
+    await trio.msUntil(() => isAdded || owner.joinerWait.follower === undefined);
     assert(isAdded);
     await trio.world.runMs(PROMISE_MS / 2);
     assertEquals(owner.readGrants.withheld, undefined);
