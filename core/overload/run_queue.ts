@@ -2,7 +2,7 @@
 
 import { Listeners } from "../platform/listeners.ts";
 import { Overload } from "./overload.ts";
-import { afterPolling } from "./polling.ts";
+import { afterPolling } from "../platform/polling.ts";
 import type { Cancel, Clock } from "../platform/ports.ts";
 
 /** Clients start requests for at most this long before the event loop gets to its timers and sockets. */

@@ -1,7 +1,7 @@
 /** Timing under load: a clock that excludes this process's pauses, throttling, and an adaptive timeout. */
 
+import { POLL_MS } from "./polling.ts";
 import type { Cancel, Clock } from "./ports.ts";
-import { POLL_MS } from "./slice_queue.ts";
 
 const TICK_MS = 50;
 /**

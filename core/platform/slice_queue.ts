@@ -1,13 +1,12 @@
 /** The queue in which all long work of a process waits for its slices. It is reached through `Clock.inSlice`. */
 
+import { POLL_MS } from "./polling.ts";
 import type { Cancel, Clock } from "./ports.ts";
 
 /** A round begins no further slice after this time, so that the event loop polls its sockets. */
 const ROUND_MS_MAX = 4;
 /** The most slices of one round. Each costs a callback, even if the round's time is up. */
 const ROUND_SLICES_MAX = 64;
-/** The pause between two rounds. A timer without a delay would be due before the event loop has polled. */
-export const POLL_MS = 1;
 
 /**
  * Gives out slices in the order of their requests, in rounds with a poll of the sockets before each. So a client or a

@@ -1,7 +1,7 @@
 /** The timers without a delay, by which a busy connection gives way to the others. They are reached through `Clock.after`. */
 
+import { afterPolling } from "./polling.ts";
 import type { Cancel, Clock } from "./ports.ts";
-import { POLL_MS } from "./slice_queue.ts";
 
 /** Timers without a delay follow each other for at most this long before the event loop polls its sockets. */
 const UNPOLLED_MS_MAX = 10;
@@ -37,7 +37,7 @@ export class ZeroTimers {
       // With a callback for each, its microtasks have run before the next one fires, as with the runtime's timers.
       for (const timer of held) clock.afterTurn(() => held.delete(timer) && timer.fire());
     };
-    clock.afterTurn(() => clock.after(POLL_MS, release));
+    afterPolling(clock, release);
     return held;
   }
 }

@@ -6,7 +6,7 @@
 
 import { type Hang, HangWatch, LONG_HANG_MS } from "../overload/hang_watch.ts";
 import type { Overload } from "../overload/overload.ts";
-import { afterPolling } from "../overload/polling.ts";
+import { afterPolling } from "../platform/polling.ts";
 import type { Clock } from "../platform/ports.ts";
 import { RunQueue } from "../overload/run_queue.ts";
 import { WaitingCalls } from "./waiting_calls.ts";

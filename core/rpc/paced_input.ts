@@ -1,6 +1,6 @@
 /** Keeps a fast sender from holding up the event loop. Deno polls no other socket, and fires no timer, while one has input. */
 
-import { afterPolling } from "../overload/polling.ts";
+import { afterPolling } from "../platform/polling.ts";
 import type { Clock } from "../platform/ports.ts";
 
 /** A source is paused after this many bytes, until the event loop has polled its other sockets. */

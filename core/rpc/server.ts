@@ -15,7 +15,7 @@ import { joinAddress, unmapped } from "../platform/address.ts";
 import { assert, known } from "../platform/assert.ts";
 import { identityOf, type PeerCertificate } from "../tls/certificates.ts";
 import { KvError, UnreachableError } from "../platform/errors.ts";
-import { afterPolling } from "../overload/polling.ts";
+import { afterPolling } from "../platform/polling.ts";
 import {
   type Access,
   type Actor,

@@ -223,10 +223,15 @@ function inMicrotask(work) {
   void RESOLVED.then(work);
 }
 
+// core/platform/polling.ts
+var POLL_MS = 1;
+function afterPolling(clock, fire) {
+  clock.afterTurn(() => clock.after(POLL_MS, fire));
+}
+
 // core/platform/slice_queue.ts
 var ROUND_MS_MAX = 4;
 var ROUND_SLICES_MAX = 64;
-var POLL_MS = 1;
 var SliceQueue = class {
   clock;
   /** The requests, oldest first. While there are any, `#isRunning` holds. */
@@ -320,7 +325,7 @@ var ZeroTimers = class {
       this.#polledMs = clock.monotonicMs();
       for (const timer of held) clock.afterTurn(() => held.delete(timer) && timer.fire());
     };
-    clock.afterTurn(() => clock.after(POLL_MS, release));
+    afterPolling(clock, release);
     return held;
   }
 };

@@ -1,6 +1,9 @@
 /** Lets a busy connection give way to the other sockets. Long work uses `Clock.inSlice` instead. */
 
-import type { Clock } from "../platform/ports.ts";
+import type { Clock } from "./ports.ts";
+
+/** The shortest timer that lets the event loop poll. One without a delay would be due before that. */
+export const POLL_MS = 1;
 
 /**
  * Calls `fire` when the event loop has polled its sockets, which takes a millisecond or two. `afterTurn` alone does not
@@ -8,5 +11,5 @@ import type { Clock } from "../platform/ports.ts";
  */
 export function afterPolling(clock: Pick<Clock, "afterTurn" | "after">, fire: () => void): void {
   // A timer that is set now would be due before the loop has polled.
-  clock.afterTurn(() => clock.after(1, fire));
+  clock.afterTurn(() => clock.after(POLL_MS, fire));
 }
