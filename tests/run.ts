@@ -6,6 +6,7 @@
 import { parseArgs } from "@std/cli";
 import { availableParallelism } from "node:os";
 import { removeAbandonedNetworks } from "./e2e/harness/network.ts";
+import { inBatches } from "./runner/batches.ts";
 import { labelOf, readDurations, writeDurations } from "./runner/durations.ts";
 import { execute, type Result } from "./runner/execute.ts";
 import { UsageError } from "./runner/flags.ts";
@@ -120,7 +121,7 @@ function report(results: readonly Result[]): void {
   }
   if (failures.length > 0) console.log("\nFailed (output above). To repeat:");
   for (const { job: { stage, run } } of failures) {
-    const command = "file" in run ? ["scripts/test", "--only", stage, run.file] : run.command;
+    const command = "files" in run ? ["scripts/test", "--only", stage, ...run.files] : run.command;
     console.log(`  ${command.join(" ").replace(`${PROJECT}/`, "")}`);
   }
 }
@@ -134,12 +135,14 @@ const flags = parseArgs(Deno.args, {
 if (flags.help) usage();
 const cores = Number(flags.cores ?? Math.min(8, availableParallelism()));
 if (!Number.isInteger(cores) || cores < 1) usage(`--cores ${flags.cores} is not a positive integer`);
-const jobs = ordered(selected({
+const chosen = selected({
   upTo: flags.long ? "long" : flags.full ? "full" : "quick",
   tiers: flags.tier as string[],
   stages: flags.only as string[],
   paths: flags._.map(String),
-}));
+});
+// The duration of each file decides its tier.
+const jobs = ordered(flags.record ? chosen : inBatches(chosen));
 if (flags.list) {
   console.log(jobs.map(labelOf).join("\n"));
   Deno.exit(0);

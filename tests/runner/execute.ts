@@ -26,6 +26,7 @@ export interface Surroundings {
   readonly signal: AbortSignal;
 }
 
+const TOGETHER = `${import.meta.dirname}/together.ts`;
 const PERMISSIONS = ["read", "write", "net", "env", "run", "sys"].map((name) => `--allow-${name}`);
 
 /** A crash, a timeout and a file without tests each count as one failure. */
@@ -44,7 +45,7 @@ export async function execute(job: Job, surroundings: Surroundings): Promise<Res
     "--no-prompt",
     ...PERMISSIONS,
     `--junit-path=${report}`,
-    run.file,
+    ...run.files.length === 1 ? run.files : [TOGETHER, "--", ...run.files],
   ];
   const built = {
     KV_BIN: BINARY,

@@ -22,8 +22,8 @@ export interface Job {
   readonly tier: Tier;
   /** Unique within the stage. */
   readonly name: string;
-  /** A command counts as one test. The tests of a file are counted one by one. */
-  readonly run: { readonly command: readonly string[] } | { readonly file: string };
+  /** A command counts as one test. The tests of files are counted one by one. */
+  readonly run: { readonly command: readonly string[] } | { readonly files: readonly string[] };
   /**
    * A "cpu" job keeps one core busy. A "servers" job starts real servers, and mostly waits for them. The servers of a
    * "contention" job need more than a core: with less, they spend it on repeating requests. An "alone" job takes
@@ -33,6 +33,8 @@ export interface Job {
   /** It tests bin/kv, so it waits for {@link buildJob}. */
   readonly needsBuild?: boolean;
   readonly env?: Readonly<Record<string, string>>;
+  /** Its name is that of its one file, which may run in one process with others of its directory. */
+  readonly mayShare?: boolean;
 }
 
 export interface Stage {
@@ -63,7 +65,7 @@ const SMOKE_TESTS = ["server", "peers", "redis", "sentinel", "restore", "transcr
   .map((name) => `tests/e2e/${name}_test.ts`);
 /** For each seeded simulator: its arguments, and for each tier its number of jobs and of seeds in each job. */
 const SIMULATORS: readonly Simulator[] = [
-  { args: ["cluster", "--jobs", "1"], quick: [1, 20], full: [2, 40] },
+  { args: ["cluster", "--jobs", "1"], quick: [1, 10], full: [2, 45] },
   { args: ["cluster", "--jobs", "1", "--operations", "2000"], long: [8, 25] },
   { args: ["peers"], full: [1, 12], long: [4, 50] },
   { args: ["archive"], full: [1, 4], long: [4, 25] },
@@ -149,7 +151,7 @@ export function stages(binary: Binary = "packed", nowMs = Date.now()): Stage[] {
       ],
     }),
     stage("unit", `tests/unit; the full tier adds the files that take ${SLOW_UNIT_SECONDS} s or more`, {
-      quick: unit.filter((job) => !isSlow(job)),
+      quick: unit.filter((job) => !isSlow(job)).map((job) => ({ ...job, mayShare: true })),
       full: unit.filter(isSlow),
     }),
     stage("simulation", "seeds of a whole cluster; the full tier adds the other simulators", {
@@ -192,7 +194,7 @@ function command(name: string, ...command: string[]): Unstaged {
 }
 
 function testFile(file: string, load: Job["load"]): Unstaged {
-  return { name: file, run: { file }, load: LOADS[file] ?? load };
+  return { name: file, run: { files: [file] }, load: LOADS[file] ?? load };
 }
 
 function testFiles(directory: string, load: Job["load"]): Unstaged[] {

@@ -8,7 +8,8 @@ import { declaredTools, isAvailable, lackOf, type ToolName, TOOLS } from "./tool
 type Runnable = Pick<Job, "run">;
 
 function textOf({ run }: Runnable): string {
-  return "file" in run ? Deno.readTextFileSync(resolve(PROJECT, run.file)) : "";
+  const files = "files" in run ? run.files : [];
+  return files.map((file) => Deno.readTextFileSync(resolve(PROJECT, file))).join("\n");
 }
 
 /** The tools that the tests of these jobs ask for. */

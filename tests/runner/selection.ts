@@ -39,7 +39,9 @@ export function select(all: readonly Stage[], { upTo, tiers, stages, paths }: Ch
 
 function jobsAt(path: string, jobs: readonly Job[]): Job[] {
   const prefix = `${relative(PROJECT, resolve(path))}/`;
-  const found = jobs.filter(({ run }) => "file" in run && `${run.file}/`.startsWith(prefix));
+  const found = jobs.filter(({ run }) =>
+    "files" in run && run.files.some((file) => `${file}/`.startsWith(prefix))
+  );
   if (found.length === 0) throw new UsageError(`the selected stages have no test file at ${path}`);
   return found;
 }

@@ -199,7 +199,9 @@ async function main(): Promise<number> {
   if (flags.check) return check(queue);
   // A test that is skipped finds nothing.
   const files = new Set(queue.filter((mutant) => !flawOf(mutant)).flatMap(({ test }) => test ?? []));
-  for (const tool of provision([...files].map((file) => ({ run: { file } })))) console.error(lackOf(tool));
+  for (const tool of provision([...files].map((file) => ({ run: { files: [file] } })))) {
+    console.error(lackOf(tool));
+  }
   const hints = readHints();
   const results: Result[] = [];
   const work = async (root: string) => {

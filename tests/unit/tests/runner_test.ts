@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { cpSync, readdirSync } from "node:fs";
+import { inBatches } from "../../runner/batches.ts";
 import { labelOf } from "../../runner/durations.ts";
 import { execute } from "../../runner/execute.ts";
 import { UsageError } from "../../runner/flags.ts";
@@ -52,6 +53,16 @@ Deno.test("runner: a file or a stage that is named runs once, whatever its tier"
   for (const choice of [{ tiers: ["short"] }, { stages: ["units"] }, { tiers: ["quick"], stages: ["e2e"] }]) {
     assertThrows(() => labelsOf(choice), UsageError);
   }
+});
+
+Deno.test("runner: batches hold each quick unit file once, and leave the other jobs alone", () => {
+  const jobs = STAGES.flatMap(({ jobs }) => jobs);
+  const batched = inBatches(jobs);
+  const filesOf = (some: Job[]) => some.flatMap(({ run }) => "files" in run ? run.files : []).sort();
+  assertEquals(filesOf(batched), filesOf(jobs));
+  assertEquals(new Set(batched.map(labelOf)).size, batched.length);
+  const changed = batched.filter((job) => !jobs.includes(job));
+  assertEquals(new Set(changed.map(({ tier, stage }) => `${tier} ${stage}`)), new Set(["quick unit"]));
 });
 
 Deno.test("runner: each simulator gets seeds in the full tier, and others each night", () => {
@@ -144,7 +155,7 @@ Deno.test("runner: a failure, a crash, an empty file and a hang all count as fai
   const run = async (text: string, timeoutMs = 120_000) => {
     const file = `${shared}/a_test.js`;
     await Deno.writeTextFile(file, text);
-    return await execute(job("cpu", { file }), { shared, timeoutMs, signal: NEVER });
+    return await execute(job("cpu", { files: [file] }), { shared, timeoutMs, signal: NEVER });
   };
   try {
     const mixed = await run(`Deno.test("a", () => {}); Deno.test.ignore("b", () => {});
@@ -155,6 +166,24 @@ Deno.test("runner: a failure, a crash, an empty file and a hang all count as fai
     assertEquals((await run("")).failed, 1);
     const hung = await run('Deno.test("a", () => { for (;;); });', 200);
     assert(hung.failed === 1 && hung.output.includes("killed after"), hung.output);
+  } finally {
+    await Deno.remove(shared, { recursive: true });
+  }
+});
+
+Deno.test("runner: a batch runs the tests of all its files, and fails if one does not load", async () => {
+  const shared = await Deno.makeTempDir();
+  const run = (...texts: string[]) => {
+    const files = texts.map((_, i) => `${shared}/${i}_test.js`);
+    files.forEach((file, i) => Deno.writeTextFileSync(file, texts[i]!));
+    return execute(job("cpu", { files }), { shared, timeoutMs: 120_000, signal: NEVER });
+  };
+  const passes = 'Deno.test("a", () => {});';
+  try {
+    const mixed = await run(passes, 'Deno.test("b", () => { throw new Error("the cause"); });', passes);
+    assertEquals([mixed.passed, mixed.failed], [2, 1]);
+    assertMatch(mixed.output, /b => \S*1_test\.js.*the cause/s);
+    assertEquals((await run(passes, 'throw new Error("at the top");')).failed, 1);
   } finally {
     await Deno.remove(shared, { recursive: true });
   }
