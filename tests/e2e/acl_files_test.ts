@@ -1,4 +1,4 @@
-/** The `user` lines and the `aclfile` of `kv server`. peers_test.ts has them on three machines. */
+/** The `user` lines and the `aclfile` of `kv server`. peers_ensemble_test.ts has them on three machines. */
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { freePort } from "./harness/ports.ts";
