@@ -53,12 +53,13 @@ export class DiskWatch {
   #logSync: Start | undefined;
   #probe: Start | undefined;
   #endedMs = -Infinity;
-  /** When all appends were last known to be fsynced, by a clock that leaves out the pauses of this process. */
+  /** All appends before this moment are fsynced. It is by {@link OwnTime}, and never goes back. */
   #syncedMs = -Infinity;
 
   constructor(private readonly parts: DiskWatchParts) {
     parts.engine.onWritten(() => this.#logSync = this.#start());
     parts.engine.onDurable(() => {
+      this.#syncedMs = Math.max(this.#syncedMs, this.#logSync?.ownMs ?? -Infinity);
       this.#ended(this.#logSync);
       this.#logSync = undefined;
     });
@@ -69,10 +70,10 @@ export class DiskWatch {
    * see an fsync end.
    */
   isStuck(): boolean {
-    const unsyncedMs = this.parts.engine.oldestUnsyncedMs();
     const nowMs = this.parts.time.nowMs();
-    if (unsyncedMs <= UNSYNCED_MS_MAX) this.#syncedMs = nowMs - unsyncedMs;
-    return unsyncedMs > UNSYNCED_MS_MAX && nowMs - this.#syncedMs > UNSYNCED_MS_MAX;
+    // The age includes pauses, so an earlier poll may have shown a later moment.
+    this.#syncedMs = Math.max(this.#syncedMs, nowMs - this.parts.engine.oldestUnsyncedMs());
+    return nowMs - this.#syncedMs > UNSYNCED_MS_MAX;
   }
 
   /**

@@ -86,6 +86,19 @@ export const SICK_MUTANTS: readonly Mutant[] = [
     "    if (ownMs >= 0) return this.parts.clock.monotonicMs() - start.atMs;\n",
     "slots follow their load from node to node",
   ]]),
+  ...mutantsOf("core", { test: "tests/unit/node/disk_watch_test.ts" }, [[
+    "sick: the pauses before the last poll count as time of a stuck disk",
+    "node/disk_watch.ts",
+    "Math.max(this.#syncedMs, nowMs - this.parts.engine.oldestUnsyncedMs())",
+    "nowMs - this.parts.engine.oldestUnsyncedMs()",
+    "on a crowded host, one sound node after the other loses its slots",
+  ], [
+    "sick: a disk counts as stuck although its fsyncs end",
+    "node/disk_watch.ts",
+    "this.#logSync?.ownMs ?? -Infinity",
+    "-Infinity",
+    "on a crowded host, one sound node after the other loses its slots",
+  ]]),
   ...mutantsOf("core/master/stragglers", { test: "tests/unit/master/stragglers_test.ts" }, [[
     "straggler: a late event loop passes for a slow disk or link",
     "comparison.ts",
