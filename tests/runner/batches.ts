@@ -1,7 +1,7 @@
 /** Lets the quick unit files of a directory share a process. Most of them take longer to load kv than to run. */
 
 import { dirname } from "node:path";
-import type { Job } from "./jobs.ts";
+import { filesOf, type Job } from "./jobs.ts";
 
 /** With this many files, loading is a small part of a batch, and the last batch does not keep the run waiting. */
 const BATCH_FILES_MAX = 25;
@@ -11,7 +11,9 @@ export function inBatches(jobs: readonly Job[]): Job[] {
   const sharing = jobs.filter(({ mayShare }) => mayShare);
   const byDirectory = Map.groupBy(sharing, ({ name }) => dirname(name));
   const batches = byDirectory.entries().flatMap(([directory, siblings]) => batchesOf(directory, siblings));
-  return [...jobs.filter(({ mayShare }) => !mayShare), ...batches];
+  // Batches have no recorded durations, so they start in this order.
+  const largestFirst = [...batches].sort((a, b) => filesOf(b).length - filesOf(a).length);
+  return [...largestFirst, ...jobs.filter(({ mayShare }) => !mayShare)];
 }
 
 function batchesOf(directory: string, jobs: readonly Job[]): readonly Job[] {

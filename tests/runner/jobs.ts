@@ -60,6 +60,8 @@ export function buildJob(binary: Binary): Job {
 export const SLOW_UNIT_SECONDS = 2.5;
 /** The checks of the house rules stay in the quick tier, since any change can break them. */
 const TIDY_TESTS = "tests/unit/tidy/";
+/** A unit file with these words shares its process with no other. */
+const OWN_PROCESS = "It needs a process of its own";
 /** The end-to-end files of the quick tier. */
 const SMOKE_TESTS = ["server", "peers", "redis", "sentinel", "restore", "transcript"]
   .map((name) => `tests/e2e/${name}_test.ts`);
@@ -128,12 +130,9 @@ export function stages(binary: Binary = "packed", nowMs = Date.now()): Stage[] {
   const hasContainers = binary === "packed" && Deno.env.get("KV_CONTAINERS") !== "elsewhere";
   const containers = testFiles("tests/containers", "alone").map((job) => ({ ...job, needsBuild: true }));
   const e2e = testFiles("tests/e2e", "servers").filter(({ name }) => !name.startsWith("tests/e2e/long/"));
-  const e2eOn = (kind: Kind) =>
-    e2e.filter(({ name }) => runsOn(kind, Deno.readTextFileSync(`${PROJECT}/${name}`)));
+  const e2eOn = (kind: Kind) => e2e.filter((job) => runsOn(kind, textOf(job)));
   const check = [DENO, "check", "--quiet", "--frozen"];
-  const fuzzed = unit.filter(({ name }) =>
-    /\b(fuzz|byTier)\(/.test(Deno.readTextFileSync(`${PROJECT}/${name}`))
-  );
+  const fuzzed = unit.filter((job) => /\b(fuzz|byTier)\(/.test(textOf(job)));
   const env = { KV_FUZZ_SECONDS: Deno.env.get("KV_FUZZ_SECONDS") ?? FUZZ_SECONDS };
   const durations = readDurations();
   const isSlow = ({ name }: Unstaged) =>
@@ -151,7 +150,10 @@ export function stages(binary: Binary = "packed", nowMs = Date.now()): Stage[] {
       ],
     }),
     stage("unit", `tests/unit; the full tier adds the files that take ${SLOW_UNIT_SECONDS} s or more`, {
-      quick: unit.filter((job) => !isSlow(job)).map((job) => ({ ...job, mayShare: true })),
+      quick: unit.filter((job) => !isSlow(job)).map((job) => ({
+        ...job,
+        mayShare: !textOf(job).includes(OWN_PROCESS),
+      })),
       full: unit.filter(isSlow),
     }),
     stage("simulation", "seeds of a whole cluster; the full tier adds the other simulators", {
@@ -199,6 +201,15 @@ function testFile(file: string, load: Job["load"]): Unstaged {
 
 function testFiles(directory: string, load: Job["load"]): Unstaged[] {
   return filesBelow(directory, "_test.ts").map((file) => testFile(file, load));
+}
+
+/** The source of the job's test files. */
+export function textOf({ run }: Pick<Job, "run">): string {
+  return filesOf({ run }).map((file) => Deno.readTextFileSync(resolve(PROJECT, file))).join("\n");
+}
+
+export function filesOf({ run }: Pick<Job, "run">): readonly string[] {
+  return "files" in run ? run.files : [];
 }
 
 function withEnv(jobs: readonly Unstaged[], env: Record<string, string>): Unstaged[] {

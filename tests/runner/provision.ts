@@ -1,16 +1,10 @@
 /** Installs what the chosen jobs need, and explains the skips that remain. */
 
-import { resolve } from "node:path";
 import type { Result } from "./execute.ts";
-import { DENO, type Job, PROJECT } from "./jobs.ts";
+import { DENO, filesOf, type Job, PROJECT, textOf } from "./jobs.ts";
 import { declaredTools, isAvailable, lackOf, type ToolName, TOOLS } from "./tools.ts";
 
 type Runnable = Pick<Job, "run">;
-
-function textOf({ run }: Runnable): string {
-  const files = "files" in run ? run.files : [];
-  return files.map((file) => Deno.readTextFileSync(resolve(PROJECT, file))).join("\n");
-}
 
 /** The tools that the tests of these jobs ask for. */
 export function toolsOf(jobs: readonly Runnable[]): ToolName[] {
@@ -91,9 +85,9 @@ function shell(script: string, ...words: string[]): boolean {
 
 /** Lines that name each missing tool, how to get it, and the files that skipped tests for want of it. */
 export function explainSkips(results: readonly Result[], missing: readonly ToolName[]): string[] {
-  const jobs = results.filter(({ skipped }) => skipped > 0).map(({ job }) => job);
+  const candidates = new Set(results.filter(({ skipped }) => skipped > 0).flatMap(({ job }) => filesOf(job)));
   return missing.flatMap((tool) => {
-    const files = new Set(jobs.filter((job) => toolsOf([job]).includes(tool)).map(({ name }) => `  ${name}`));
-    return files.size === 0 ? [] : [lackOf(tool), ...[...files].sort()];
+    const files = [...candidates].filter((file) => toolsOf([{ run: { files: [file] } }]).includes(tool));
+    return files.length === 0 ? [] : [lackOf(tool), ...files.sort().map((file) => `  ${file}`)];
   });
 }

@@ -2,7 +2,7 @@
 
 import { relative, resolve } from "node:path";
 import { UsageError } from "./flags.ts";
-import { type Job, PROJECT, type Stage, type Tier, TIERS } from "./jobs.ts";
+import { filesOf, type Job, PROJECT, type Stage, type Tier, TIERS } from "./jobs.ts";
 
 export interface Choice {
   /** This tier and those before it. */
@@ -39,9 +39,7 @@ export function select(all: readonly Stage[], { upTo, tiers, stages, paths }: Ch
 
 function jobsAt(path: string, jobs: readonly Job[]): Job[] {
   const prefix = `${relative(PROJECT, resolve(path))}/`;
-  const found = jobs.filter(({ run }) =>
-    "files" in run && run.files.some((file) => `${file}/`.startsWith(prefix))
-  );
+  const found = jobs.filter((job) => filesOf(job).some((file) => `${file}/`.startsWith(prefix)));
   if (found.length === 0) throw new UsageError(`the selected stages have no test file at ${path}`);
   return found;
 }

@@ -1,4 +1,7 @@
-/** Property: no field of any call of the service KV gets a user past their rights. */
+/**
+ * Property: no field of any call of the service KV gets a user past their rights.
+ * It needs a process of its own, since it changes the simulated transport for good.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import { UserRights } from "../../../core/acl/rights.ts";

@@ -1,4 +1,7 @@
-/** No script can stop a node, exhaust its memory, leave its sandbox, or leave anything for the next one. */
+/**
+ * No script can stop a node, exhaust its memory, leave its sandbox, or leave anything for the next one.
+ * It needs a process of its own, since its first test meets an engine that is not loaded yet.
+ */
 
 import { assert, assertEquals, assertMatch, assertStrictEquals, assertThrows } from "@std/assert";
 import { MemoryKeyspace, RetryAfter } from "../keyspace/memory.ts";

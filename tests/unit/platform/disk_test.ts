@@ -1,4 +1,7 @@
-/** File systems that differ from the usual ones. */
+/**
+ * File systems that differ from the usual ones.
+ * It needs a process of its own, since it redirects the log, and expects a warning that comes only once.
+ */
 
 import { assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
 import { TempDirectory } from "../../e2e/harness/process.ts";

@@ -1,4 +1,4 @@
-/** `hide-user-data-from-log`. It cannot be turned off again, so this file has no other test. */
+/** `hide-user-data-from-log`. It needs a process of its own, since the directive cannot be turned off again. */
 
 import { assertMatch, assertNotMatch } from "@std/assert";
 import { keyName } from "../../../core/bulk/key_list.ts";

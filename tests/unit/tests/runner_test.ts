@@ -6,7 +6,7 @@ import { inBatches } from "../../runner/batches.ts";
 import { labelOf } from "../../runner/durations.ts";
 import { execute } from "../../runner/execute.ts";
 import { UsageError } from "../../runner/flags.ts";
-import { buildJob, type Job, PROJECT, stages } from "../../runner/jobs.ts";
+import { buildJob, filesOf, type Job, PROJECT, stages } from "../../runner/jobs.ts";
 import { runPool } from "../../runner/pool.ts";
 import { type Choice, select } from "../../runner/selection.ts";
 import { TABLES } from "../../sim/transfers/tables.ts";
@@ -58,8 +58,8 @@ Deno.test("runner: a file or a stage that is named runs once, whatever its tier"
 Deno.test("runner: batches hold each quick unit file once, and leave the other jobs alone", () => {
   const jobs = STAGES.flatMap(({ jobs }) => jobs);
   const batched = inBatches(jobs);
-  const filesOf = (some: Job[]) => some.flatMap(({ run }) => "files" in run ? run.files : []).sort();
-  assertEquals(filesOf(batched), filesOf(jobs));
+  assertEquals(batched.flatMap(filesOf).sort(), jobs.flatMap(filesOf).sort());
+  assert(batched.some(({ name }) => name === "tests/unit/platform/user_data_test.ts"));
   assertEquals(new Set(batched.map(labelOf)).size, batched.length);
   const changed = batched.filter((job) => !jobs.includes(job));
   assertEquals(new Set(changed.map(({ tier, stage }) => `${tier} ${stage}`)), new Set(["quick unit"]));
@@ -171,7 +171,7 @@ Deno.test("runner: a failure, a crash, an empty file and a hang all count as fai
   }
 });
 
-Deno.test("runner: a batch runs the tests of all its files, and fails if one does not load", async () => {
+Deno.test("runner: a batch runs the tests of all its files, and fails if one does not load or has none", async () => {
   const shared = await Deno.makeTempDir();
   const run = (...texts: string[]) => {
     const files = texts.map((_, i) => `${shared}/${i}_test.js`);
@@ -184,6 +184,8 @@ Deno.test("runner: a batch runs the tests of all its files, and fails if one doe
     assertEquals([mixed.passed, mixed.failed], [2, 1]);
     assertMatch(mixed.output, /b => \S*1_test\.js.*the cause/s);
     assertEquals((await run(passes, 'throw new Error("at the top");')).failed, 1);
+    const empty = await run(passes, "");
+    assert(empty.failed === 1 && empty.output.includes("1_test.js registers no test"), empty.output);
   } finally {
     await Deno.remove(shared, { recursive: true });
   }
