@@ -141,7 +141,7 @@ const chosen = selected({
   stages: flags.only as string[],
   paths: flags._.map(String),
 });
-// The duration of each file decides its tier.
+// `--record` runs each file by itself, since its own duration decides its tier.
 const jobs = ordered(flags.record ? chosen : inBatches(chosen));
 if (flags.list) {
   console.log(jobs.map(labelOf).join("\n"));
