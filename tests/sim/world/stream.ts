@@ -146,6 +146,8 @@ export class SimStream implements Link {
 
   breakAt(survivor: SimProcess, error: UnreachableError): void {
     const end = this.client.process === survivor ? this.client : this.server;
+    // A server cannot give up on a connection that has not reached it.
+    if (end.incoming === undefined && this.client.process.alive) return;
     this.#broken = true;
     this.#closeSoon(end, error);
     const other = this.#other(end);

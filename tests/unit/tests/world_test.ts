@@ -336,6 +336,23 @@ Deno.test("transport: a short partition delays a stream, a long one breaks it; c
   }
 });
 
+Deno.test("transport: a stream that is opened in a partition times out in it, or works after it", async () => {
+  const outcomes = new Set<string>();
+  for (let seed = 1; seed <= 20; seed++) {
+    const fixture = await new Fixture(seed).listen();
+    fixture.network.cut("client", "server");
+    const { received, outgoing } = fixture.stream();
+    outgoing.send({ n: 7 });
+    fixture.scheduler.after(3000, () => {
+      fixture.network.heal("client", "server");
+      received.push("healed");
+    });
+    await fixture.settle();
+    outcomes.add(received.join());
+  }
+  assertEquals([...outcomes].sort(), ["closed: connection lost: no answer to keepalive,healed", "healed,7"]);
+});
+
 Deno.test("transport: a one-way partition lets the other direction through", async () => {
   const fixture = await new Fixture().listen();
   fixture.network.cut("server", "client");
