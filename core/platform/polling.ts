@@ -2,7 +2,7 @@
 
 import type { Clock } from "./ports.ts";
 
-/** The shortest timer that lets the event loop poll. One without a delay would be due before that. */
+/** The shortest timer that lets the event loop poll. */
 export const POLL_MS = 1;
 
 /**
