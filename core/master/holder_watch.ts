@@ -22,8 +22,8 @@ const LATE_REPLY_MS = 5000;
 interface HolderWatchOptions extends NodeWatchOptions {
   readonly rings: RingKeeper;
   /**
-   * Called when the active master may have to be deposed, and later whenever an input of this master's decisions
-   * changes.
+   * Called when the active master replies late or may have to be deposed, and later whenever an input of this master's
+   * decisions changes.
    */
   readonly changed: () => void;
 }
@@ -64,6 +64,7 @@ export class HolderWatch {
   #stopTicking: Cancel | undefined;
   /** The inspections of the nodes, which run only while the holder has failed. */
   #inspecting: Inspecting | undefined;
+  #wasReplyLate = false;
 
   constructor(private readonly options: HolderWatchOptions) {}
 
@@ -79,6 +80,14 @@ export class HolderWatch {
   /** Whether nothing listens at the holder's address. */
   get isHolderGone(): boolean {
     return this.#watched?.isGone === true;
+  }
+
+  /**
+   * Whether the last reply of any holder came so late that this master's own machine may be slow. It stays true when
+   * that holder fails, which is when it matters.
+   */
+  get wasReplyLate(): boolean {
+    return this.#wasReplyLate;
   }
 
   get isHolderWell(): boolean {
@@ -128,6 +137,8 @@ export class HolderWatch {
       watched.roundTripMs = time.nowMs() - askedMs;
       watched.silentSinceMs = undefined;
       watched.isGone = false;
+      this.#wasReplyLate = watched.roundTripMs >= SILENCE_MS;
+      if (this.#wasReplyLate) this.options.changed();
     } catch (error) {
       watched.isGone = isAbsence(error);
     }

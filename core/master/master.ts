@@ -69,10 +69,10 @@ const RESIGNATIONS = {
     level: "warn",
     text: "this machine is much slower than others; making way for another master",
   },
-  waitingBesideStraggler: {
+  slowWhileWaiting: {
     periodMs: 30_000,
     level: "debug",
-    text: "this machine is much slower than others; letting the other waiting masters go first",
+    text: "this machine seems much slower than others; letting the other waiting masters go first",
   },
   besideOwner: {
     periodMs: 3000,
@@ -271,7 +271,7 @@ export class Master implements SessionUser {
       this.#masters = [...new Set([...masters, this.address])].sort();
       if (leader === undefined && this.#graceful.hasBegun) return await this.#standBack(session);
       this.#lock ??= this.#enterLock(session);
-      if (leader === undefined && this.options.isBesideStraggler?.()) await this.#queueLast(session);
+      if (leader === undefined && this.#seemsSlow) await this.#queueLast(session);
       if (leader === undefined || registered === undefined || leader !== this.#leader) return;
       if (stored instanceof UnreadableRing) return await leader.halt(stored, registered);
       if (stored === undefined && this.options.checkFounding !== undefined) {
@@ -458,12 +458,17 @@ export class Master implements SessionUser {
     return mayBeBest ? undefined : "besideOwner";
   }
 
+  /** The ring takes seconds to mark a straggler. A late reply is a weaker sign, but leaving the queue costs nothing. */
+  get #seemsSlow(): boolean {
+    return this.#holderWatch.wasReplyLate || this.options.isBesideStraggler?.() === true;
+  }
+
   /** Moves to the end of the queue for the lock, so that a faster master runs the next failover. */
   async #queueLast(session: Session): Promise<void> {
     const path = this.#lock?.path;
     if (path === undefined) return;
     const queue = await queueOf(session, this.#paths.masterLock);
-    if (queue.at(-1) !== path) await this.#resign(session, "waitingBesideStraggler");
+    if (queue.at(-1) !== path) await this.#resign(session, "slowWhileWaiting");
   }
 
   /** Releases the lock if another master is waiting, which may do better. */

@@ -131,6 +131,13 @@ export const SICK_MUTANTS: readonly Mutant[] = [
     "",
     "every failover is slow",
   ]]),
+  ...mutantsOf("core", { test: "tests/unit/tests/slow_test.ts", filter: "has just become slow" }, [[
+    "straggler: its master keeps its place until the mark",
+    "master/master.ts",
+    "this.#holderWatch.wasReplyLate || ",
+    "",
+    "a failover in the first seconds is slow",
+  ]]),
   ...mutantsOf("core", { test: STRAGGLERS, filter: "a drain ends" }, [[
     "straggler: a drain waits for it to rejoin",
     "replication/changes.ts",

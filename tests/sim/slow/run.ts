@@ -34,8 +34,8 @@ export interface Second {
   readonly fault: keyof typeof SECOND_FAULTS;
   /** Whether it strikes the owner of slot 0, if that is not the slow machine, or else another sound machine. */
   readonly isAtOwner: boolean;
-  /** Whether it strikes in the first seconds of the slowness, so that a straggler may still be in sync. */
-  readonly isEarly?: boolean;
+  /** If set, the users stop this long after the slowness has begun, so that it strikes before a straggler is marked. */
+  readonly earlyMs?: number | undefined;
 }
 
 export interface Report {
@@ -99,7 +99,7 @@ export async function runSlow(
   site.cluster.trace(`${slow.node.name} becomes slow by ${delayMs} ms`);
   const end = begin(site, slow, delayMs);
   const second = scenario.second ?? drawSecond(random.fork(`second ${nameOf(scenario)}`));
-  if (second.isEarly) await site.pass(random.below(EARLY_MS_MAX));
+  if (second.earlyMs !== undefined) await site.pass(second.earlyMs);
   else if (cause === undefined) await run.staysAsItIs();
   else await run.stepsAside(cause);
   await run.outlasts(second);
@@ -112,7 +112,8 @@ export async function runSlow(
 
 function drawSecond(random: SeededRandom): Second {
   const fault = random.pick(Object.keys(SECOND_FAULTS) as Second["fault"][]);
-  return { fault, isAtOwner: random.chance(0.5), isEarly: random.chance(0.25) };
+  const isAtOwner = random.chance(0.5);
+  return { fault, isAtOwner, earlyMs: random.chance(0.25) ? random.below(EARLY_MS_MAX) : undefined };
 }
 
 /** The phases of a run, each with its checks. */

@@ -17,6 +17,16 @@ const WITHOUT_BANDWIDTH: Scenario = {
   second: { fault: "little bandwidth", isAtOwner: true },
 };
 
+/** The slow machine's master is next in the queue for the lock, and the ring has not marked its node yet. */
+const BEFORE_THE_MARK: Scenario = {
+  ...{ fault: "late packets from it", role: "owner", layout: "13 slots", delayMs: 900 },
+  second: { fault: "a power loss", isAtOwner: true, earlyMs: 900 },
+};
+
+Deno.test("a machine that has just become slow leaves a failover to a faster one", async () => {
+  assertEquals((await runSlow(BEFORE_THE_MARK, 1)).violations, []);
+});
+
 Deno.test("all users are served when a second machine lacks bandwidth", async () => {
   assertEquals((await runSlow(WITHOUT_BANDWIDTH, 122)).violations, []);
 });
