@@ -23,16 +23,18 @@ export const ABANDONED_MUTANTS: readonly Mutant[] = [
       "a client that has left its connection open has gone on at the new primary",
     ],
     [
-      "abandoned: a suspension goes unnoticed",
-      "overload/hang_watch.ts",
-      "if (silentMs >= HANG_MS) this.#woke(0, silentMs);",
-      "",
-      LANDS,
-    ],
-    [
       "abandoned: writes that wait for an owner outlive their connection",
       "router/lane_queue.ts",
       "else unit.finish(abandoned());",
+      "",
+      LANDS,
+    ],
+  ]),
+  ...mutantsOf("core", { test: "tests/unit/overload/hang_watch_test.ts" }, [
+    [
+      "abandoned: a suspension goes unnoticed",
+      "overload/hang_watch.ts",
+      "if (silentMs >= HANG_MS) this.#woke(0, silentMs);",
       "",
       LANDS,
     ],
@@ -126,7 +128,7 @@ export const ABANDONED_MUTANTS: readonly Mutant[] = [
       "abandoned: every close drops the commands before it",
       "frontend/flow/presence.ts",
       "if (this.dependsOnEnd) this.link.abandon();",
-      "this.link.abandon();",
+      "if (true) this.link.abandon();",
       "a script that pipes commands into a socket loses them",
     ],
     [

@@ -54,6 +54,15 @@ Deno.test("closed: a flush that waits for the cluster never runs", async () => {
   assertEquals(await outcome(), "kept");
 });
 
+Deno.test("closed: a flush never runs if its client leaves in the doubt after a hang", async () => {
+  const { call, connect, hang, outcome } = await scene("proxy");
+  await call("rpush q kept");
+  const gone = connect("flushall");
+  await hang(1500);
+  leave(gone);
+  assertEquals(await outcome(), "kept");
+});
+
 Deno.test("closed: a write behind a slow reply waits for the reset, and runs only if none comes", async () => {
   for (const [resetAfterMs, expected] of [[100, ""], [Infinity, "behind"]] as const) {
     const { connect, machine, outcome, ports: { clock }, stage } = await scene("proxy");

@@ -36,3 +36,17 @@ Deno.test("a trickle of new connections does not prolong the wait after a hang",
 Deno.test("new connections that never stop are not suspect for ever after a hang", () => {
   assert(roundsToCatchUp(() => 128) <= 200);
 });
+
+Deno.test("a suspension is a possible hang, although the monotonic clock has stood still", () => {
+  const clock = new ClockWithoutTicks();
+  const hangs: [certainMs: number, possibleMs: number][] = [];
+  const watch = new HangWatch(clock, {
+    woke: (hang) => hangs.push([hang.certainMs, hang.possibleMs]),
+    judge() {},
+  });
+  for (const suspendedMs of [HANG_MS - 1, 60_000]) {
+    clock.wallAheadMs += suspendedMs;
+    watch.readClocks();
+  }
+  assertEquals(hangs, [[0, 60_000]]);
+});
