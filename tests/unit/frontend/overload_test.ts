@@ -312,19 +312,36 @@ Deno.test("run queue: the replies of a transaction that waits for its turn still
   }
 });
 
-Deno.test("run queue: a command whose client has closed keeps its place during a long wait in it", async () => {
-  const { connect, outcome, ports: { clock }, stage } = await scene("proxy");
+/** A proxy whose event loop takes 1.5 s to get to the run queue. */
+async function behindRunQueue() {
+  const proxy = await scene("proxy");
+  const { clock } = proxy.ports;
   const queue = RunQueue.of(clock);
   const other = { takeTurn() {} };
-  // The event loop takes 1.5 s to get to the queue.
   const afterTurn = clock.afterTurn;
   clock.afterTurn = (fire) => void clock.after(1500, fire);
   for (let nowMs = clock.monotonicMs(); queue.mayStart(other, nowMs);) nowMs++;
   clock.afterTurn = afterTurn;
+  return proxy;
+}
+
+Deno.test("run queue: a command whose client has closed keeps its place during a long wait in it", async () => {
+  const { connect, outcome, stage } = await behindRunQueue();
   leave(connect("rpush q gone"));
   connect("rpush q waiting");
   await stage.pass(2000);
   assertEquals(await outcome(), "gone waiting");
+});
+
+Deno.test("run queue: a command whose client has closed is dropped after a long wait without a place", async () => {
+  const { connect, outcome, ports: { clock }, stage } = await behindRunQueue();
+  // An overloaded front end keeps no place.
+  const { overload } = RunQueue.of(clock);
+  for (const client of [-1, -2]) overload.served(client, -Infinity, clock.monotonicMs());
+  leave(connect("rpush q gone"));
+  connect("rpush q waiting");
+  await stage.pass(2000);
+  assertEquals(await outcome(), "waiting");
 });
 
 Deno.test("run queue: the time for a burst of new connections counts", async () => {

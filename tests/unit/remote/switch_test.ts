@@ -111,8 +111,8 @@ Deno.test("switch: the import's answer is void once its links run again", async 
   let handOver = () => {};
   const doubt = await scene.switchWith("none", async () => {
     while ((await readCheckpoint(parts.backend)).state !== "connected") await parts.clock.sleep(100);
+    // The switch goes on before the import notices the move, which would void the answer too.
     handOver = source.migrate(masters[0], masters[1]);
-    await parts.clock.sleep(200);
   });
   assertMatch(`${doubt}`, /moving hash slots/);
   handOver();
