@@ -201,8 +201,14 @@ for (const delayMs of [350, 500, 650, 800]) {
     trio.onProposal = ({ kind }) => isAdded ||= kind === ProposalKind.ADD;
     trio.offer({ isr });
     await trio.msUntil(() => owner.joinerWait.follower !== undefined, 10_000);
-    await trio.msUntil(() => isAdded || owner.joinerWait.follower === undefined);
+    const withheld: unknown[] = [];
+    await trio.msUntil(() => {
+      if (isAdded || owner.joinerWait.follower === undefined) return true;
+      withheld.push(owner.readGrants.withheld);
+      return false;
+    });
     assert(isAdded);
+    assertEquals(new Set(withheld), new Set(["all"]), "no grant resumes while commits wait");
     await trio.world.runMs(PROMISE_MS / 2);
     assertEquals(owner.readGrants.withheld, undefined);
   });
