@@ -106,17 +106,20 @@ Deno.test("switch: an import that is killed at the fence fails it, and resumes l
 });
 
 Deno.test("switch: the import's answer is void once its links run again", async () => {
-  const scene = await following();
-  const { migration: { parts }, masters, source } = scene;
-  let handOver = () => {};
-  const doubt = await scene.switchWith("none", async () => {
-    while ((await readCheckpoint(parts.backend)).state !== "connected") await parts.clock.sleep(100);
-    // The switch goes on before the import notices the move, which would void the answer too.
-    handOver = source.migrate(masters[0], masters[1]);
-  });
-  assertMatch(`${doubt}`, /moving hash slots/);
-  handOver();
-  await scene.expectLaterSwitch();
+  // The switch goes on before the import has noticed the move, or after that.
+  for (const delayMs of [0, 200]) {
+    const scene = await following();
+    const { migration: { parts }, masters, source } = scene;
+    let handOver = () => {};
+    const doubt = await scene.switchWith("none", async () => {
+      while ((await readCheckpoint(parts.backend)).state !== "connected") await parts.clock.sleep(100);
+      handOver = source.migrate(masters[0], masters[1]);
+      await parts.clock.sleep(delayMs);
+    });
+    assertMatch(`${doubt}`, /moving hash slots/);
+    handOver();
+    await scene.expectLaterSwitch();
+  }
 });
 
 Deno.test("switch: several at once all succeed", async () => {
